@@ -6,7 +6,7 @@
 use super::membership::ClusterSubject;
 use super::pem_files::{self, CertifiedParts, unusable};
 use super::server_certificate::ServerCertificate;
-use super::verifiers::{Authorities, ClientVerifier, ServerVerifier};
+use super::verifiers::{Authorities, ClientVerifier, ServerVerifier, check_chain_limits};
 use super::{is_valid_at, validity_period};
 use quire_config::{ClusterAuth, TlsProtocol, TlsSettings};
 use quire_request::tls::ClientCertificate;
@@ -73,6 +73,11 @@ impl TlsConfigs {
             Some(file) => pem_files::certificate_and_key(file)?,
             None => (own.0.clone(), own.1.clone_key()),
         };
+        warn_if_members_would_reject(&own.0);
+        if settings.member_certificate.is_some() {
+            warn_if_members_would_reject(&member.0);
+        }
+
         let members = ClusterSubject::from_chain(&member.0);
         if cluster_auth.accepts_certificates() && members.is_none() {
             let file = settings.member_certificate.as_ref().unwrap_or(&settings.certificate);
@@ -146,6 +151,21 @@ fn check_validity(certificates: &[CertificateDer<'_>], path: &Path) -> Result<()
         Some(times) if is_valid_at(times, UnixTime::now()) => Ok(()),
         Some(_) => Err(unusable(path, "The provided SSL certificate is expired or not yet valid.")),
         None => Err(unusable(path, "the first certificate is not a valid X.509 certificate")),
+    }
+}
+
+/// Drivers accept longer chains, so this is no error for a standalone server.
+fn warn_if_members_would_reject(chain: &[CertificateDer<'_>]) {
+    if let Some((certificate, intermediates)) = chain.split_first()
+        && let Err(error) = check_chain_limits(certificate, intermediates)
+    {
+        tracing::warn!(
+            target: "NETWORK",
+            id = 7_148_401,
+            tag = "startupWarnings",
+            error = %error,
+            "Other members will reject this server's certificate chain; remove the unnecessary CAs from its file"
+        );
     }
 }
 

@@ -159,14 +159,14 @@ impl ServerCertVerifier for ServerVerifier {
 }
 
 /// Rejects a chain that would take too long to verify, or too much memory to keep for the connection.
-fn check_chain_limits(
+pub(super) fn check_chain_limits(
     end_entity: &CertificateDer<'_>,
     intermediates: &[CertificateDer<'_>],
 ) -> Result<(), Error> {
     let bytes = end_entity.len() + intermediates.iter().map(|der| der.len()).sum::<usize>();
     if intermediates.len() >= CHAIN_LENGTH_MAX || bytes > CHAIN_BYTES_MAX {
         return Err(Error::General(format!(
-            "the peer's certificate chain exceeds {CHAIN_LENGTH_MAX} certificates or {CHAIN_BYTES_MAX} bytes"
+            "the certificate chain exceeds {CHAIN_LENGTH_MAX} certificates or {CHAIN_BYTES_MAX} bytes"
         )));
     }
 
@@ -177,7 +177,7 @@ fn check_chain_limits(
         let count = issuers.roots.iter().filter(|other| other.subject == issuer.subject).count();
         if count > SAME_SUBJECT_MAX {
             return Err(Error::General(format!(
-                "the peer's certificate chain has more than {SAME_SUBJECT_MAX} CAs with the same subject"
+                "the certificate chain has more than {SAME_SUBJECT_MAX} CAs with the same subject"
             )));
         }
     }
