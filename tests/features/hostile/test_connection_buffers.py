@@ -122,3 +122,21 @@ def test_waiting_logins_leave_memory_for_a_long_one() -> None:
         connection.sendall(login(b"n,,n=root,r=nonce"))
         assert read_reply(held.enter_context(connection.makefile("rb")))["ok"] == 1
         assert memory_mib(server) < CACHES_SHRINK_MIB
+
+
+def test_waiting_strangers_leave_memory_for_large_messages() -> None:
+    with Server(*LIMIT, "--auth", is_secured=False) as server, server.client() as client, ExitStack() as held:
+        client.admin.command("createUser", "root", pwd="secret", roles=["root"])
+        root = held.enter_context(server.client(username="root", password="secret", retryWrites=False))
+        assert spare_connections(root) > 3000
+        padded = {"hello": 1, "comment": "x" * 16_000}
+        waiting = padded | {"topologyVersion": root.admin.command("hello")["topologyVersion"], "maxAwaitTimeMS": 3_600_000}
+
+        # A long first request moves a client to the second tenant of unauthenticated clients.
+        for first in [padded] * 2100 + [{"hello": 1}] * 900:
+            connection = connect(server, held)
+            connection.sendall(encode(first))
+            assert connection.recv(4096)
+            connection.sendall(encode(waiting))
+
+        root.bystander.items.insert_many({"text": "x" * 10_000} for _ in range(4000))

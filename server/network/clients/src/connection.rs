@@ -27,7 +27,7 @@ use quire_request::ingress::QueuedConnection;
 use quire_request::redaction::has_secrets;
 use quire_request::reply::FinishedReply;
 use quire_sasl::Zeroize;
-use quire_security::access_control::{abandon_conversation, is_login, pre_auth_limits, tenant_of};
+use quire_security::access_control::{abandon_conversation, pre_auth_limits, tenant_of};
 use quire_server_state::Server;
 use quire_threads::large_messages::{run_codec, work_on};
 use quire_threads::worker_admission::{Abandoned, WORKERS};
@@ -375,13 +375,16 @@ impl<S: Socket> ServedConnection<S> {
         let command = self.server.commands().find(request.command_name());
         let is_ordinary =
             command.is_some_and(|found| found.properties.admission == Admission::Ordinary);
-        // Anyone can fill the share of unauthenticated clients, so a login must not depend on it.
-        let is_exempt = bytes <= URGENT_BYTES || (bytes <= SHORT_BYTES && is_login(request.body()));
-        if is_exempt && !is_ordinary {
+        if bytes <= URGENT_BYTES && !is_ordinary {
             return Ok(());
         }
 
+        // Strangers must not be able to fill a share, which would block logins and shrink the shares of all databases.
         let tenant = tenant_of(self.server.security(), &self.client, request.database());
+        if bytes <= SHORT_BYTES && tenant.is_anonymous() {
+            return Ok(());
+        }
+
         self.intake.reserve(tenant, work_bytes(bytes)).await
     }
 

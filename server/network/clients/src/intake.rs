@@ -155,28 +155,31 @@ mod tests {
     use quire_memory::{MemoryBudget, Tenant};
     use std::sync::Arc;
 
+    const TENANT: Tenant = Tenant::WITHOUT_DATABASE;
+
+    fn intake(budget: &Arc<MemoryBudget>) -> Intake {
+        Intake { tenant: TENANT, ..TENANT.enter(|| Intake::new(budget)) }
+    }
+
     #[tokio::test]
     async fn overdraft_lets_one_partial_message_finish() {
         let budget = Arc::new(MemoryBudget::new(130_000));
-        let [mut first, mut second, mut third] = [(); 3].map(|()| Intake::new(&budget));
+        let [mut first, mut second, mut third] = [(); 3].map(|()| intake(&budget));
         assert!(
-            first.reserve(Tenant::ANONYMOUS, 40_000).await.is_ok()
-                && second.reserve(Tenant::ANONYMOUS, 40_000).await.is_ok()
+            first.reserve(TENANT, 40_000).await.is_ok()
+                && second.reserve(TENANT, 40_000).await.is_ok()
         );
         assert!(
-            first.reserve(Tenant::ANONYMOUS, 80_000).await.is_ok(),
+            first.reserve(TENANT, 80_000).await.is_ok(),
             "one connection may exceed the budget"
         );
-        assert!(
-            third.reserve(Tenant::ANONYMOUS, 60_000).await.is_err(),
-            "no memory was released meanwhile"
-        );
+        assert!(third.reserve(TENANT, 60_000).await.is_err(), "no memory was released meanwhile");
         assert!(
             first.extend_deadline().is_err(),
             "the deadline is not extended during an overdraft"
         );
         first.release();
-        assert!(second.reserve(Tenant::ANONYMOUS, 80_000).await.is_ok());
+        assert!(second.reserve(TENANT, 80_000).await.is_ok());
         drop((first, second, third));
         assert_eq!(budget.used(), 0);
     }
@@ -184,13 +187,12 @@ mod tests {
     #[tokio::test]
     async fn waiter_gets_released_memory() {
         let budget = Arc::new(MemoryBudget::new(160_000));
-        let [mut first, mut second, mut third] = [(); 3].map(|()| Intake::new(&budget));
+        let [mut first, mut second, mut third] = [(); 3].map(|()| intake(&budget));
         assert!(
-            first.reserve(Tenant::ANONYMOUS, 80_000).await.is_ok()
-                && second.reserve(Tenant::ANONYMOUS, 50_000).await.is_ok()
+            first.reserve(TENANT, 80_000).await.is_ok()
+                && second.reserve(TENANT, 50_000).await.is_ok()
         );
-        let waiting =
-            tokio::spawn(async move { third.reserve(Tenant::ANONYMOUS, 50_000).await.is_ok() });
+        let waiting = tokio::spawn(async move { third.reserve(TENANT, 50_000).await.is_ok() });
         tokio::time::sleep(POLL_EVERY).await;
         assert!(!waiting.is_finished());
         first.release();

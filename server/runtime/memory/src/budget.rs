@@ -213,10 +213,11 @@ impl MemoryBudget {
 
     /// Lets one of the tenant's messages exceed the budget. This prevents a deadlock between messages
     /// that each hold part of the memory they need. Fails if the tenant already has an overdraft, too many
-    /// others do, or the process is near its limit.
+    /// others do, or the process is near its limit. Unauthenticated clients get none, because anyone could keep it.
     pub fn overdraw(self: &Arc<Self>, tenant: Tenant) -> Option<Overdraft> {
         let mut overdrawn = self.overdrawn.lock();
-        if self.is_under_pressure()
+        if tenant.is_anonymous()
+            || self.is_under_pressure()
             || overdrawn.len() >= OVERDRAFTS_MAX
             || overdrawn.contains(&tenant)
         {
@@ -435,7 +436,7 @@ mod tests {
         let refused = MemoryCharge::new(&budget, MemoryUser::Stages).hold(50);
 
         assert_eq!(refused, Err(MemoryExhausted::Process { used: 870, bytes_max: 1000 }));
-        assert!(budget.is_tight() && budget.overdraw(Tenant::ANONYMOUS).is_none());
+        assert!(budget.is_tight() && budget.overdraw(Tenant::of_database("a")).is_none());
     }
 
     #[test]
@@ -474,6 +475,9 @@ mod tests {
     fn two_tenants_can_each_have_one_overdraft() {
         let budget = Arc::new(MemoryBudget::new(100));
         let [a, b, c] = ["a", "b", "c"].map(Tenant::of_database);
+        assert!(budget.overdraw(Tenant::ANONYMOUS).is_none());
+        assert!(budget.overdraw(Tenant::ANONYMOUS_EXPENSIVE).is_none());
+
         let mut first = budget.overdraw(a).unwrap();
         assert!(first.try_hold(a, 500) && budget.overdraw(a).is_none());
         assert!(a.enter(|| MemoryCharge::new(&budget, MemoryUser::Cursors)).try_hold(100));
