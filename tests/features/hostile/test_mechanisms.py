@@ -526,7 +526,10 @@ def test_compressed_messages_count_with_their_full_size(server: Server) -> None:
         connections = [sockets.enter_context(socket.create_connection(("127.0.0.1", server.port))) for _ in range(80)]
         for connection in connections:
             connection.sendall(message)
-        assert all(connection.recv(1) for connection in connections)
+
+        # A compressed message that gets no memory closes its connection.
+        answered = [connection for connection in connections if connection.recv(1)]
+        assert answered
 
 
 def test_parsed_validators_do_not_accumulate(client: Client) -> None:

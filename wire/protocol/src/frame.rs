@@ -132,8 +132,7 @@ impl FrameBuffer {
     }
 
     /// Discards the partly received message, including bytes yet to arrive, when there is no memory
-    /// for it. Returns the error reply to send, or `None` if too little of its header has arrived
-    /// to build one.
+    /// for it. Returns the error reply to send, or `None` if the connection must be closed instead.
     pub fn skip_message(&mut self, error: CommandError) -> Option<MessageRejection> {
         let received = self.bytes.get(self.start..).unwrap_or_default();
         let rejection = MessageRejection::for_partial_message(received, error)?;

@@ -49,23 +49,27 @@ enum ErrorReplyFormat {
 }
 
 impl MessageRejection {
-    /// Builds the error reply to a partly received message. Returns `None` if the header or flags
-    /// are incomplete or invalid.
+    /// Builds the error reply to a message that is not decoded. Returns `None` if it is unknown whether the client
+    /// expects a reply, as for a compressed message. The caller must then close the connection, because a surplus reply
+    /// would be taken for that of the next request.
     pub fn for_partial_message(received: &[u8], error: CommandError) -> Option<MessageRejection> {
         let header = Header::parse(received, usize::MAX).ok()??;
-        let as_message = ReplyTo::msg(header.request_id, MessageFlags::NONE, None);
-        let reply_to = match OpCode::from_number(header.op_code) {
-            Some(OpCode::Msg) => {
-                let flags = op_msg::flags(received).ok()?;
-                (!flags.contains(MessageFlags::MORE_TO_COME)).then_some(as_message)
+        match OpCode::from_number(header.op_code)? {
+            OpCode::Msg => {
+                let is_answered =
+                    !op_msg::flags(received).ok()?.contains(MessageFlags::MORE_TO_COME);
+                let reply_to = ReplyTo::msg(header.request_id, MessageFlags::NONE, None);
+                Some(MessageRejection::command(is_answered.then_some(reply_to), error))
             }
-            // The `moreToCome` flag is inside the compressed payload and cannot be read, so assume
-            // that the client expects a reply.
-            Some(OpCode::Compressed) => Some(as_message),
-            Some(OpCode::Query) => Some(ReplyTo::query(header.request_id, None)),
-            _ => None,
-        };
-        Some(MessageRejection::command(reply_to, error))
+            // Without the failure flag, the client of a legacy query would take the error for a result.
+            OpCode::Query | OpCode::GetMore => {
+                Some(MessageRejection::failed_query(ReplyTo::query(header.request_id, None), error))
+            }
+            OpCode::Insert | OpCode::Update | OpCode::Delete | OpCode::KillCursors => {
+                Some(MessageRejection::command(None, error))
+            }
+            OpCode::Compressed | OpCode::Reply => None,
+        }
     }
 
     /// Builds a command error reply. `reply_to` is `None` if the client expects no reply.
@@ -172,6 +176,23 @@ mod tests {
             rejection.write(&mut out, 1).unwrap();
             assert!(out.len() < 4096);
         }
+    }
+
+    #[test]
+    fn undecoded_message_is_answered_only_if_its_client_waits() {
+        let reject = |op_code: OpCode, flags: i32| {
+            let received = [100_000, 7, 0, op_code.number(), flags].map(i32::to_le_bytes).concat();
+            let rejection =
+                MessageRejection::for_partial_message(&received, CommandError::bad_value("no"))?;
+            Some(rejection.reply_to.map(|_| rejection.shape))
+        };
+
+        assert_eq!(reject(OpCode::Msg, 0), Some(Some(ErrorReplyFormat::Command)));
+        assert_eq!(reject(OpCode::Query, 0), Some(Some(ErrorReplyFormat::QueryFailure)));
+        assert_eq!(reject(OpCode::GetMore, 0), Some(Some(ErrorReplyFormat::QueryFailure)));
+        assert_eq!(reject(OpCode::Msg, 2), Some(None));
+        assert_eq!(reject(OpCode::Insert, 0), Some(None));
+        assert_eq!(reject(OpCode::Compressed, OpCode::Msg.number()), None);
     }
 
     #[test]

@@ -5,7 +5,7 @@ mod nonce;
 #[cfg(test)]
 mod tests;
 
-pub use last_error::record_outcome;
+pub use last_error::{record_outcome, record_rejection};
 
 use quire_server_state::Command;
 

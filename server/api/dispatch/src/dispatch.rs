@@ -49,6 +49,7 @@ pub async fn run(server: &Arc<Server>, client: &Arc<Client>, request: &Request) 
         Ok(response) => response,
         Err(error) => {
             server.counters().failed(&error);
+            legacy::record_rejection(server, client, &error);
             Response::Answer(Trailer::bare(server).end(Err(error)))
         }
     }

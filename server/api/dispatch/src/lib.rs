@@ -14,5 +14,6 @@ mod scripts;
 mod trailer;
 
 pub use dispatch::{Response, is_unacknowledged_write, run};
+pub use quire_commands::legacy::record_rejection;
 pub use registry::registry;
 pub use scripts::may_run_scripts;

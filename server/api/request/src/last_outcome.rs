@@ -5,7 +5,7 @@
 use crate::arguments::integer;
 use crate::command::OperationClass;
 use quire_bson::{Bson, DocBuilder, RawDoc, RawValue};
-use quire_errors::Code;
+use quire_errors::{Code, CommandError};
 
 /// The outcome of a command, as `getLastError` reports it.
 #[derive(Debug, Default)]
@@ -30,6 +30,11 @@ impl LastOutcome {
             upserted: upserted.map(RawValue::to_bson),
             failure: failed.and_then(failure),
         }
+    }
+
+    pub fn rejected(error: &CommandError) -> LastOutcome {
+        let failure = Some((error.code(), error.message().to_owned()));
+        LastOutcome { failure, ..LastOutcome::default() }
     }
 
     pub fn append(&self, b: &mut DocBuilder) {

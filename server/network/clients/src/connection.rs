@@ -290,6 +290,7 @@ impl<S: Socket> ServedConnection<S> {
             }
             Err(Rejected::WithReply(rejection)) => {
                 self.intake.release();
+                quire_dispatch::record_rejection(&self.server, &self.client, &rejection.error);
                 WORKERS.continue_for(&self.client, || self.client.last_tenant()).await;
 
                 let id = self.response_id();

@@ -42,7 +42,10 @@ impl ScriptThreads {
     ) -> Response {
         match self.start(server, client, request).await {
             Ok(response) => response,
-            Err(error) => Response::Answer(FinishedReply::of(error_reply(&error))),
+            Err(error) => {
+                quire_dispatch::record_rejection(server, client, &error);
+                Response::Answer(FinishedReply::of(error_reply(&error)))
+            }
         }
     }
 

@@ -45,6 +45,13 @@ pub fn record_outcome(
     }
 }
 
+/// Records a request that failed before it ran. `getLastError` would otherwise report the success of an earlier one.
+pub fn record_rejection(server: &Server, client: &Client, error: &CommandError) {
+    if server.info().emulated_version.has(Behaviour::LastError) {
+        client.note_outcome(LastOutcome::rejected(error));
+    }
+}
+
 fn get(context: &Context<'_>) -> Result<Reply> {
     let mut arguments = context.arguments()?;
     let wanted = arguments.take("w");

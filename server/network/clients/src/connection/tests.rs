@@ -108,3 +108,21 @@ async fn idle_unauthenticated_client_is_disconnected() {
     client.write_all(&long_hello(100)[..50]).await.expect("written");
     assert!(matches!(served.await.expect("no panic"), CloseReason::IdleTimeout));
 }
+
+#[tokio::test]
+async fn get_last_error_reports_a_write_that_never_ran() {
+    let rig = Rig::primary_as("4.0");
+    let (mut client, _) = connected(&rig);
+    let get_last_error = message(&doc! { "getLastError": 1, "$db": "db" });
+
+    // The decoder rejects the first write, and the dispatcher the second.
+    for write in [doc! { "insert": "c" }, doc! { "insert": "c", "maxTimeMS": "x", "$db": "db" }] {
+        answer(&mut client, &message(&doc! { "resetError": 1, "$db": "db" })).await.unwrap();
+        let reply = answer(&mut client, &get_last_error).await.unwrap();
+        assert!(reply.get_str("err").is_err(), "{reply}");
+
+        answer(&mut client, &message(&write)).await.unwrap();
+        let reply = answer(&mut client, &get_last_error).await.unwrap();
+        assert!(reply.get_str("err").is_ok(), "{reply}");
+    }
+}
