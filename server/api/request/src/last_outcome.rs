@@ -23,7 +23,9 @@ impl LastOutcome {
         let n = reply.get("n").and_then(integer).unwrap_or(0);
         let is_update = class == OperationClass::Update;
         let failed = if reply.get("errmsg").is_some() { Some(reply) } else { None };
-        let failed = failed.or_else(|| first(reply, "writeErrors"));
+        let failed = failed
+            .or_else(|| first(reply, "writeErrors"))
+            .or_else(|| reply.get("writeConcernError")?.as_document());
         LastOutcome {
             n: if is_write(class) { n } else { 0 },
             updated_existing: is_update.then_some(n > 0 && upserted.is_none()),
@@ -71,4 +73,19 @@ fn failure(error: RawDoc<'_>) -> Option<(Code, String)> {
     let code = error.get("code").and_then(integer).and_then(|code| i32::try_from(code).ok())?;
     let message = error.get("errmsg").and_then(RawValue::as_str).unwrap_or_default();
     Some((Code::from_number(code), message.to_owned()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quire_bson::{DocBuf, doc};
+
+    #[test]
+    fn write_concern_error_is_a_failure() {
+        let error = doc! { "code": 64, "errmsg": "waiting for replication timed out" };
+        let reply = DocBuf::from(&doc! { "n": 1, "writeConcernError": error, "ok": 1.0 });
+
+        let outcome = LastOutcome::of(OperationClass::Insert, reply.as_raw());
+        assert_eq!(outcome.failure.map(|(code, _)| code.number()), Some(64));
+    }
 }
