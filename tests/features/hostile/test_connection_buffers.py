@@ -140,3 +140,21 @@ def test_waiting_strangers_leave_memory_for_large_messages() -> None:
             connection.sendall(encode(waiting))
 
         root.bystander.items.insert_many({"text": "x" * 10_000} for _ in range(4000))
+
+
+def test_waiting_strangers_with_too_much_memory_are_evicted() -> None:
+    """Neither their connections nor their operations alone keep enough memory."""
+    with Server(*LIMIT, "--auth", is_secured=False) as server, server.client() as client, ExitStack() as held:
+        client.admin.command("createUser", "root", pwd="secret", roles=["root"])
+        root = held.enter_context(server.client(username="root", password="secret"))
+        waiting = {"hello": 1, "topologyVersion": root.admin.command("hello")["topologyVersion"], "maxAwaitTimeMS": 3_600_000}
+        message = encode(waiting | {"compression": ["zlib"] * 520, "saslSupportedMechs": "admin." + "x" * 8500})
+
+        connections = [connect(server, held) for _ in range(spare_connections(root))]
+        for connection in connections:
+            connection.sendall(message[:-1])
+        for connection in connections:
+            with suppress(ConnectionError):
+                connection.sendall(message[-1:] + message[:-1])
+
+        eventually(lambda: evictions(server), "an eviction")

@@ -112,6 +112,14 @@ fn add_connections(retained: &mut BTreeMap<Tenant, usize>, server: &Server) {
             *retained.entry(client.last_tenant()).or_default() += bytes;
         }
     }
+
+    // Unauthenticated requests reserve nothing and can wait indefinitely, so they count like their connections.
+    for operation in server.operations().list() {
+        if operation.tenant.is_anonymous() {
+            let tenant = operation.client.user_tenant().unwrap_or(operation.tenant);
+            *retained.entry(tenant).or_default() += operation.account.footprint_bytes();
+        }
+    }
 }
 
 fn add_databases(retained: &mut BTreeMap<Tenant, usize>, databases: BTreeMap<Arc<str>, usize>) {
