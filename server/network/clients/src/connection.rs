@@ -380,7 +380,7 @@ impl<S: Socket> ServedConnection<S> {
             return Ok(());
         }
 
-        // Strangers must not be able to fill a share, which would block logins and shrink the shares of all databases.
+        // Reservations by unauthenticated clients could block logins, and shrink the shares of all databases.
         let tenant = tenant_of(self.server.security(), &self.client, request.database());
         if bytes <= SHORT_BYTES && tenant.is_anonymous() {
             return Ok(());
