@@ -33,6 +33,10 @@ def fields(n: int, value: Any = 1) -> Document:
     return dict.fromkeys(names(n), value)
 
 
+def user_with_roles(n: int) -> Document:
+    return {"createUser": uuid.uuid4().hex, "pwd": "p", "roles": [{"role": "read", "db": name} for name in names(n)]}
+
+
 def numbers(n: int) -> list[int]:
     return list(range(n))
 
@@ -238,7 +242,8 @@ LINEAR: dict[str, Case] = {
     "view": Case(lambda n: {"create": "d", "viewOn": "c", "pipeline": [{"$project": fields(n)}]}),
     "createRole": Case(lambda n: role(privileges=privileges(n // 4))),
     "inherited roles": Case(lambda n: role(roles=[{"role": "read", "db": name} for name in names(n // 8)]), database="admin"),
-    "createUser": Case(lambda n: {"createUser": uuid.uuid4().hex, "pwd": "p", "roles": [{"role": "read", "db": name} for name in names(n // 8)]}),
+    "createUser": Case(lambda n: user_with_roles(n // 12)),
+    "createUser above the size limit": Case(user_with_roles, code=10334),
     "usersInfo": Case(lambda n: {"usersInfo": names(n)}),
     "rolesInfo": Case(lambda n: {"rolesInfo": names(n)}),
     "endSessions": Case(lambda n: {"endSessions": sessions(n)}, database="admin"),
