@@ -79,6 +79,15 @@ def test_connections_with_too_much_tls_memory_are_closed(tmp_path: Path) -> None
         bystander.work()
 
 
+def test_certificate_chain_that_members_would_reject_causes_a_warning(tmp_path: Path) -> None:
+    certificates = Certificates(tmp_path)
+    authority = (tmp_path / "authority.crt").read_text()
+    certificates.server.write_text(certificates.server.read_text() + authority * 20)
+
+    with Server(*tls_flags(certificates)) as server, server.client() as client:
+        assert '"id":7148401' in "".join(client.admin.command("getLog", "startupWarnings")["log"])
+
+
 def binary_fragment(opcode: int, length: int) -> bytes:
     """Returns a WebSocket frame that does not end its message."""
     return bytes([opcode, 0xFE]) + length.to_bytes(2) + bytes(4 + length)
@@ -124,7 +133,7 @@ def test_waiting_logins_leave_memory_for_a_long_one() -> None:
         assert memory_mib(server) < CACHES_SHRINK_MIB
 
 
-def test_waiting_strangers_leave_memory_for_large_messages() -> None:
+def test_waiting_unauthenticated_clients_leave_memory_for_large_messages() -> None:
     with Server(*LIMIT, "--auth", is_secured=False) as server, server.client() as client, ExitStack() as held:
         client.admin.command("createUser", "root", pwd="secret", roles=["root"])
         root = held.enter_context(server.client(username="root", password="secret", retryWrites=False))
@@ -142,7 +151,7 @@ def test_waiting_strangers_leave_memory_for_large_messages() -> None:
         root.bystander.items.insert_many({"text": "x" * 10_000} for _ in range(4000))
 
 
-def test_waiting_strangers_with_too_much_memory_are_evicted() -> None:
+def test_waiting_unauthenticated_clients_with_too_much_memory_are_evicted() -> None:
     """Neither their connections nor their operations alone keep enough memory."""
     with Server(*LIMIT, "--auth", is_secured=False) as server, server.client() as client, ExitStack() as held:
         client.admin.command("createUser", "root", pwd="secret", roles=["root"])

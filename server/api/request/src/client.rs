@@ -43,7 +43,7 @@ pub struct Client {
     pub is_tunnelled: bool,
     /// Limits the closed connections that continue, as they may still hold unacknowledged writes.
     pub lingering_quota: Option<FairQuota>,
-    /// What the connection allocates outside its operations, except for large messages. It counts for [`Client::last_tenant`].
+    /// What the connection allocates outside its operations, and its batches of results. It counts for [`Client::last_tenant`].
     pub memory: MemoryAccount,
     metadata: OnceLock<DocBuf>,
     /// The topology version last sent by a streaming `hello` on this connection.
@@ -62,6 +62,7 @@ pub struct Client {
     /// Whether the client identified itself as another server (`internalClient`).
     internal: AtomicBool,
     member_link: AtomicBool,
+    overdraft: AtomicBool,
     /// Whether the client has performed a write on this member.
     wrote: AtomicBool,
     /// Outcome of the client's last command, stored only when emulating a MongoDB version that has
@@ -92,6 +93,7 @@ impl Client {
             declared: Default::default(),
             internal: AtomicBool::new(false),
             member_link: AtomicBool::new(false),
+            overdraft: AtomicBool::new(false),
             wrote: AtomicBool::new(false),
             outcome: Mutex::default(),
         }
@@ -274,6 +276,15 @@ impl Client {
     /// Returns whether the client has completed the handshake between members. Such a link belongs to no tenant.
     pub fn is_member_link(&self) -> bool {
         self.member_link.load(Ordering::Relaxed)
+    }
+
+    pub fn note_overdraft(&self, has_overdraft: bool) {
+        self.overdraft.store(has_overdraft, Ordering::Relaxed);
+    }
+
+    /// Returns whether the current message may exceed its tenant's share of memory.
+    pub fn has_overdraft(&self) -> bool {
+        self.overdraft.load(Ordering::Relaxed)
     }
 
     pub fn note_written(&self) {

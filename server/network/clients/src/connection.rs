@@ -15,7 +15,7 @@ use quire_bson::DocBuf;
 use quire_compat::emulated_version::Behaviour;
 use quire_dispatch::Response;
 use quire_failpoints::{ClientMessage, TrafficDirection};
-use quire_memory::{MemoryExhausted, Tenant, unattributed};
+use quire_memory::{MemoryExhausted, Tenant};
 use quire_peers::PeerLinks;
 use quire_protocol::{
     Compression, DecodeLimits, FrameBuffer, HTTP_RESPONSE, MESSAGE_BYTES_MAX, MessageRejection,
@@ -285,11 +285,11 @@ impl<S: Socket> ServedConnection<S> {
                         self.run_all(request).await
                     };
                 drop(active);
-                self.intake.release();
+                self.release();
                 served.map(|()| None)
             }
             Err(Rejected::WithReply(rejection)) => {
-                self.intake.release();
+                self.release();
                 quire_dispatch::record_rejection(&self.server, &self.client, &rejection.error);
                 WORKERS.continue_for(&self.client, || self.client.last_tenant()).await;
 
@@ -351,11 +351,7 @@ impl<S: Socket> ServedConnection<S> {
         }
 
         let tenant = self.client.last_tenant();
-        let decode = || match plain_bytes <= SHORT_BYTES {
-            true => decode(message, limits),
-            false => unattributed(|| decode(message, limits)),
-        };
-        let decoded = run_codec(tenant, bytes.max(plain_bytes), decode).await;
+        let decoded = run_codec(tenant, bytes.max(plain_bytes), || decode(message, limits)).await;
         self.traffic.received(bytes, decoded.as_ref().ok().and_then(Request::compression));
         let Ok(request) = decoded else { return Ok(decoded) };
         if let Err(error) = self.reserve_for_work(&request).await {
@@ -386,7 +382,20 @@ impl<S: Socket> ServedConnection<S> {
             return Ok(());
         }
 
-        self.intake.reserve(tenant, work_bytes(bytes)).await
+        self.reserve(tenant, work_bytes(bytes)).await
+    }
+
+    /// Waits until `bytes` of memory are reserved for the current message.
+    async fn reserve(&mut self, tenant: Tenant, bytes: usize) -> Result<(), MemoryExhausted> {
+        let reserved = self.intake.reserve(tenant, bytes).await;
+        self.client.note_overdraft(self.intake.has_overdraft());
+        reserved
+    }
+
+    /// Releases the memory of a processed message.
+    fn release(&mut self) {
+        self.intake.release();
+        self.client.note_overdraft(false);
     }
 
     /// Returns the message formats that the emulated version accepts.
@@ -454,7 +463,7 @@ impl<S: Socket> ServedConnection<S> {
 
     /// Waits for memory for a message whose database is not known yet.
     async fn reserve_undecoded(&mut self, bytes: usize) -> Result<(), MemoryExhausted> {
-        self.intake.reserve(self.default_tenant(), bytes).await
+        self.reserve(self.default_tenant(), bytes).await
     }
 
     /// Reserves memory for the next part of a large message and reads it.
@@ -466,8 +475,7 @@ impl<S: Socket> ServedConnection<S> {
             return Ok(Err(error));
         }
         loop {
-            // A large message may exceed its tenant's share, which must not cause an eviction.
-            let mut room = unattributed(|| self.frames.read_buffer()).limit(step);
+            let mut room = self.frames.read_buffer().limit(step);
             let reading = self.stream.read_buf(&mut room);
             match tokio::time::timeout_at(self.intake.deadline(), reading).await {
                 Ok(read) => {

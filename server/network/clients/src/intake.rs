@@ -115,6 +115,10 @@ impl Intake {
         true
     }
 
+    pub(crate) fn has_overdraft(&self) -> bool {
+        self.overdraft.is_some()
+    }
+
     /// Adds a reply that has no reservation of its own to that of its request, if the request has one.
     pub(crate) fn hold_short_reply(&mut self, bytes: usize) {
         if self.memory.bytes() > IDLE_BYTES {
@@ -129,7 +133,7 @@ impl Intake {
 
     /// Restarts the timeout for receiving a message. Fails if other requests need the memory.
     pub(crate) fn extend_deadline(&mut self) -> Result<(), MemoryExhausted> {
-        if self.overdraft.is_some() || self.memory.budget().is_short() {
+        if self.has_overdraft() || self.memory.budget().is_short() {
             return Err(self.memory.reject());
         }
         self.deadline = None;
@@ -155,10 +159,12 @@ mod tests {
     use quire_memory::{MemoryBudget, Tenant};
     use std::sync::Arc;
 
-    const TENANT: Tenant = Tenant::WITHOUT_DATABASE;
+    fn tenant() -> Tenant {
+        Tenant::of_database("test")
+    }
 
     fn intake(budget: &Arc<MemoryBudget>) -> Intake {
-        Intake { tenant: TENANT, ..TENANT.enter(|| Intake::new(budget)) }
+        Intake { tenant: tenant(), ..tenant().enter(|| Intake::new(budget)) }
     }
 
     #[tokio::test]
@@ -166,20 +172,20 @@ mod tests {
         let budget = Arc::new(MemoryBudget::new(130_000));
         let [mut first, mut second, mut third] = [(); 3].map(|()| intake(&budget));
         assert!(
-            first.reserve(TENANT, 40_000).await.is_ok()
-                && second.reserve(TENANT, 40_000).await.is_ok()
+            first.reserve(tenant(), 40_000).await.is_ok()
+                && second.reserve(tenant(), 40_000).await.is_ok()
         );
         assert!(
-            first.reserve(TENANT, 80_000).await.is_ok(),
+            first.reserve(tenant(), 80_000).await.is_ok(),
             "one connection may exceed the budget"
         );
-        assert!(third.reserve(TENANT, 60_000).await.is_err(), "no memory was released meanwhile");
+        assert!(third.reserve(tenant(), 60_000).await.is_err(), "no memory was released meanwhile");
         assert!(
             first.extend_deadline().is_err(),
             "the deadline is not extended during an overdraft"
         );
         first.release();
-        assert!(second.reserve(TENANT, 80_000).await.is_ok());
+        assert!(second.reserve(tenant(), 80_000).await.is_ok());
         drop((first, second, third));
         assert_eq!(budget.used(), 0);
     }
@@ -189,10 +195,10 @@ mod tests {
         let budget = Arc::new(MemoryBudget::new(160_000));
         let [mut first, mut second, mut third] = [(); 3].map(|()| intake(&budget));
         assert!(
-            first.reserve(TENANT, 80_000).await.is_ok()
-                && second.reserve(TENANT, 50_000).await.is_ok()
+            first.reserve(tenant(), 80_000).await.is_ok()
+                && second.reserve(tenant(), 50_000).await.is_ok()
         );
-        let waiting = tokio::spawn(async move { third.reserve(TENANT, 50_000).await.is_ok() });
+        let waiting = tokio::spawn(async move { third.reserve(tenant(), 50_000).await.is_ok() });
         tokio::time::sleep(POLL_EVERY).await;
         assert!(!waiting.is_finished());
         first.release();

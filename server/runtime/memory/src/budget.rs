@@ -179,9 +179,20 @@ impl MemoryBudget {
         self.users.get(user as usize)
     }
 
-    /// Returns how much one tenant may hold, given the memory of the process.
-    fn tenant_bytes_max(&self) -> usize {
+    /// Returns the pressure that limits the tenant's reservations. Within the limit, it omits the operations that would be
+    /// cancelled in the tenant's favour. They could otherwise stay just below the threshold for cancellation, and starve it.
+    fn pressure_for(&self, tenant: Tenant) -> MemoryPressure {
         match self.process.pressure() {
+            MemoryPressure::Spill | MemoryPressure::Cancel => {
+                self.process.pressure_without(self.consumers.preemptible_bytes(tenant))
+            }
+            pressure => pressure,
+        }
+    }
+
+    /// Returns how much the tenant may hold, given the memory of the process.
+    fn tenant_bytes_max(&self, tenant: Tenant) -> usize {
+        match self.pressure_for(tenant) {
             MemoryPressure::None | MemoryPressure::ShrinkCaches => usize::MAX,
             MemoryPressure::Spill | MemoryPressure::Cancel => self.bytes_max / ALLOWANCE_DIVISOR,
             MemoryPressure::OverLimit => 0,
@@ -213,11 +224,12 @@ impl MemoryBudget {
 
     /// Lets one of the tenant's messages exceed the budget. This prevents a deadlock between messages
     /// that each hold part of the memory they need. Fails if the tenant already has an overdraft, too many
-    /// others do, or the process is near its limit. Unauthenticated clients get none, because anyone could keep it.
+    /// others do, or the process is near its limit. Clients without a database get none: they need none, and could keep it from others.
     pub fn overdraw(self: &Arc<Self>, tenant: Tenant) -> Option<Overdraft> {
         let mut overdrawn = self.overdrawn.lock();
         if tenant.is_anonymous()
-            || self.is_under_pressure()
+            || tenant == Tenant::WITHOUT_DATABASE
+            || self.pressure_for(tenant) >= MemoryPressure::Spill
             || overdrawn.len() >= OVERDRAFTS_MAX
             || overdrawn.contains(&tenant)
         {
@@ -323,8 +335,8 @@ impl MemoryCharge {
         }
 
         let more = bytes - self.bytes();
-        let is_granted =
-            self.claim.try_grow(more, |share| usable(share.min(self.budget.tenant_bytes_max())));
+        let bytes_max = self.budget.tenant_bytes_max(self.claim.tenant());
+        let is_granted = self.claim.try_grow(more, |share| usable(share.min(bytes_max)));
         if is_granted {
             self.budget.record(self.user, more);
         }
@@ -399,6 +411,7 @@ impl From<MemoryExhausted> for CommandError {
 mod tests {
     use super::{MemoryBudget, MemoryCharge, MemoryExhausted, MemoryUser};
     use crate::Tenant;
+    use crate::consumers::tests::start_operations;
     use crate::process::tests::measured;
     use std::sync::Arc;
 
@@ -440,6 +453,29 @@ mod tests {
     }
 
     #[test]
+    fn operations_of_a_heavier_tenant_do_not_refuse_reservations() {
+        const MIB: usize = 1 << 20;
+        let can_reserve = |used_mib: usize, operations: &[(&'static str, usize)]| {
+            let process = measured(1000 * MIB, used_mib * MIB, 0);
+            let budget = Arc::new(MemoryBudget::in_process(250 * MIB, process));
+            let _running = start_operations(&budget.consumers, operations);
+            budget.enforce(None);
+
+            let own = Tenant::of_database("own");
+            let mut charge = own.enter(|| MemoryCharge::new(&budget, MemoryUser::Cursors));
+            let is_granted = charge.try_hold(50 * MIB);
+            assert_eq!(budget.overdraw(own).is_some(), is_granted);
+            is_granted
+        };
+
+        assert!(can_reserve(890, &[("other", 50), ("other", 50), ("own", 30)]));
+        assert!(!can_reserve(890, &[("other", 50), ("other", 50), ("own", 70)]));
+        assert!(!can_reserve(890, &[("own", 100)]));
+        assert!(!can_reserve(890, &[("a", 15), ("b", 15), ("c", 15), ("d", 15)]));
+        assert!(!can_reserve(1010, &[("other", 300)]));
+    }
+
+    #[test]
     fn charge_counts_until_dropped() {
         let budget = Arc::new(MemoryBudget::new(100));
         let mut sort = MemoryCharge::new(&budget, MemoryUser::Stages);
@@ -477,6 +513,7 @@ mod tests {
         let [a, b, c] = ["a", "b", "c"].map(Tenant::of_database);
         assert!(budget.overdraw(Tenant::ANONYMOUS).is_none());
         assert!(budget.overdraw(Tenant::ANONYMOUS_EXPENSIVE).is_none());
+        assert!(budget.overdraw(Tenant::WITHOUT_DATABASE).is_none());
 
         let mut first = budget.overdraw(a).unwrap();
         assert!(first.try_hold(a, 500) && budget.overdraw(a).is_none());

@@ -38,6 +38,7 @@ pub struct MemoryConsumers {
     bytes_max: usize,
     registered: Mutex<Vec<Weak<dyn MemoryConsumer>>>,
     measured_bytes: AtomicUsize,
+    tenant_bytes: Mutex<BTreeMap<Tenant, usize>>,
     /// The tenant that would lose the next operation.
     heaviest_tenant: Mutex<Option<Tenant>>,
     cancellations: AtomicU64,
@@ -54,6 +55,7 @@ impl MemoryConsumers {
             bytes_max,
             registered: Mutex::default(),
             measured_bytes: AtomicUsize::new(0),
+            tenant_bytes: Mutex::default(),
             heaviest_tenant: Mutex::default(),
             cancellations: AtomicU64::new(0),
         }
@@ -99,6 +101,18 @@ impl MemoryConsumers {
         *self.heaviest_tenant.lock() == Some(tenant)
     }
 
+    /// Returns the memory that cancellations would take from other tenants before `tenant` loses an operation.
+    pub(crate) fn preemptible_bytes(&self, tenant: Tenant) -> usize {
+        let tenant_bytes = self.tenant_bytes.lock();
+        let own_bytes = tenant_bytes.get(&tenant).copied().unwrap_or(0);
+        let protected_bytes = own_bytes.max(self.heavy_tenant_bytes());
+        tenant_bytes.values().map(|bytes| bytes.saturating_sub(protected_bytes)).sum()
+    }
+
+    fn heavy_tenant_bytes(&self) -> usize {
+        self.bytes_max / HEAVY_TENANT_DIVISOR
+    }
+
     /// Cancels operations until the remaining ones fit. `growing` is the operation that has just
     /// allocated, if any.
     pub(crate) fn enforce(&self, process: &ProcessMemory, growing: Option<&dyn MemoryConsumer>) {
@@ -113,11 +127,11 @@ impl MemoryConsumers {
         });
         let total: usize = running.iter().map(|measured| measured.bytes).sum();
         self.measured_bytes.store(total, Ordering::Relaxed);
-        let heaviest = bytes_by_tenant(&running)
-            .into_iter()
-            .max_by_key(|(_, bytes)| *bytes)
-            .map(|(tenant, _)| tenant);
+        let tenant_bytes = bytes_by_tenant(&running);
+        let heaviest =
+            tenant_bytes.iter().max_by_key(|(_, bytes)| **bytes).map(|(tenant, _)| *tenant);
         *self.heaviest_tenant.lock() = heaviest;
+        *self.tenant_bytes.lock() = tenant_bytes;
 
         // Measure the process second. Otherwise memory that an earlier victim frees in between would
         // count as used, but no longer as ending.
@@ -126,7 +140,7 @@ impl MemoryConsumers {
             process.pressure() >= MemoryPressure::Spill || process.bytes_to_cancel(largest) > 0
         });
 
-        let heavy_tenant_bytes = self.bytes_max / HEAVY_TENANT_DIVISOR;
+        let heavy_tenant_bytes = self.heavy_tenant_bytes();
         let growing = growing.filter(|growing| {
             growing.memory_bytes() >= Some(LARGE_OPERATION_BYTES)
                 || small_operation_bytes(&running, growing.tenant()) > heavy_tenant_bytes
@@ -192,7 +206,7 @@ fn take_victim(running: &mut Vec<Measurement>, heavy_tenant_bytes: usize) -> Opt
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use super::{MemoryConsumer, MemoryConsumers};
     use crate::process::tests::measured;
     use crate::{ProcessMemory, Tenant};
@@ -201,7 +215,7 @@ mod tests {
 
     const MIB: usize = 1 << 20;
 
-    struct FakeOperation {
+    pub(crate) struct FakeOperation {
         database: &'static str,
         bytes: usize,
         is_cancelled: AtomicBool,
@@ -225,10 +239,11 @@ mod tests {
         }
     }
 
-    /// Returns the sizes in MiB of the operations that a limit of 100 MiB cancels. The first
-    /// operation is the one that grows.
-    fn victims(process: &ProcessMemory, sizes: &[(&'static str, usize)]) -> Vec<usize> {
-        let consumers = MemoryConsumers::new(100 * MIB);
+    /// Registers an operation for each database and size in MiB.
+    pub(crate) fn start_operations(
+        consumers: &MemoryConsumers,
+        sizes: &[(&'static str, usize)],
+    ) -> Vec<Arc<FakeOperation>> {
         let mut operations = Vec::new();
         for &(database, size) in sizes {
             let operation =
@@ -237,6 +252,14 @@ mod tests {
             consumers.register(Arc::<FakeOperation>::downgrade(&operation));
             operations.push(operation);
         }
+        operations
+    }
+
+    /// Returns the sizes in MiB of the operations that a limit of 100 MiB cancels. The first
+    /// operation is the one that grows.
+    fn victims(process: &ProcessMemory, sizes: &[(&'static str, usize)]) -> Vec<usize> {
+        let consumers = MemoryConsumers::new(100 * MIB);
+        let mut operations = start_operations(&consumers, sizes);
 
         // The victims still hold their memory at the second check.
         for _ in 0..2 {

@@ -135,6 +135,13 @@ impl MemoryConsumer for Operation {
     }
 
     fn cancel(&self) {
+        self.stop(Stop::OutOfMemory);
+
+        // Unauthenticated clients must not be able to fill the log.
+        if self.tenant.is_anonymous() {
+            return;
+        }
+
         tracing::info!(
             target: "COMMAND",
             id = 7_148_002,
@@ -146,6 +153,5 @@ impl MemoryConsumer for Operation {
             peakMemoryBytes = self.account.peak_bytes(),
             "Cancelled an operation to stay within the memory limit"
         );
-        self.stop(Stop::OutOfMemory);
     }
 }

@@ -108,7 +108,7 @@ fn current_victims(server: &Server) -> BTreeSet<Tenant> {
 fn add_connections(retained: &mut BTreeMap<Tenant, usize>, server: &Server) {
     for client in server.host().clients() {
         let bytes = client.memory.footprint_bytes();
-        if bytes > 0 && !client.is_member_link() {
+        if bytes > 0 && !client.is_member_link() && !client.has_overdraft() {
             *retained.entry(client.last_tenant()).or_default() += bytes;
         }
     }

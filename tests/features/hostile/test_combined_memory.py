@@ -1,0 +1,121 @@
+"""One database holds several kinds of memory at once. Each is within its own limit, but their sum is not."""
+
+from __future__ import annotations
+
+import select
+import socket
+import struct
+from collections.abc import Iterator
+from contextlib import ExitStack, suppress
+from functools import reduce
+
+import bson
+import pytest
+from attacker import DATABASE, encode, read_reply
+from observers import LIMIT, TOLERATED_MIB, memory_mib, repeating, status_mib
+from test_connection_buffers import INCOMPLETE_REQUEST, connect
+from test_mechanisms import Client, spare_connections
+from test_retained_memory import evictions
+
+from harness.server import Server
+from harness.waiting import eventually
+
+pytestmark = pytest.mark.tier3
+
+RESERVATIONS_CUT_MIB = 512 * 0.85
+
+
+@pytest.fixture
+def server() -> Iterator[Server]:
+    with Server(*LIMIT) as server:
+        yield server
+        assert memory_mib(server) <= TOLERATED_MIB
+
+
+@pytest.fixture
+def client(server: Server) -> Iterator[Client]:
+    with server.client(retryReads=False, retryWrites=False) as client:
+        yield client
+
+
+def connect_to_database(server: Server, held: ExitStack) -> socket.socket:
+    connection = connect(server, held)
+    connection.sendall(encode({"count": "items"}))
+    assert connection.recv(4096)
+    return connection
+
+
+def waiting_message_of_48_mb(client: Client) -> bytes:
+    hello = encode({"hello": 1, "topologyVersion": client.admin.command("hello")["topologyVersion"], "maxAwaitTimeMS": 3_600_000})
+    sequence = b"padding\0" + bson.encode({"text": "x" * 15_900_000}) * 3
+    message = hello[4:] + struct.pack("<Bi", 1, 4 + len(sequence)) + sequence
+    return struct.pack("<i", 4 + len(message)) + message
+
+
+def endless_computation_of_2_mb() -> bytes:
+    loops = reduce(lambda body, _: {"$reduce": {"input": "$$steps", "initialValue": 0, "in": body}}, range(4), {"$add": ["$$value", 1]})
+    variables = {"large": {"$range": [0, {"$multiply": ["$n", 100]}]}, "steps": {"$range": [0, "$n"]}}
+    projection = {"result": {"$let": {"vars": variables, "in": [loops, {"$size": "$$large"}]}}}
+    return encode({"aggregate": "items", "pipeline": [{"$project": projection}], "cursor": {}})
+
+
+def test_computations_below_the_threshold_for_cancellation_block_no_large_write(server: Server, client: Client) -> None:
+    hostile = client[DATABASE]
+    hostile.items.insert_many({"n": 1000} for _ in range(9))
+    client.bystander.items.insert_many({"text": "x" * 1000} for _ in range(20_000))
+    computation = endless_computation_of_2_mb()
+
+    with ExitStack() as held:
+        assert spare_connections(client) > 4700
+        for _ in range(4600):
+            connect_to_database(server, held).sendall(INCOMPLETE_REQUEST)
+        for _ in range(200):
+            hostile.command("aggregate", "items", pipeline=[{"$addFields": {"text": "x" * 500_000}}], cursor={"batchSize": 0})
+        connect_to_database(server, held).sendall(waiting_message_of_48_mb(client))
+
+        computing: list[socket.socket] = []
+
+        def keep_memory_high() -> None:
+            for connection in computing:
+                poll = select.poll()
+                poll.register(connection, select.POLLIN)
+                if poll.poll(0):
+                    read_reply(connection.makefile("rb"))
+                    connection.sendall(computation)
+
+            if len(computing) < 70:
+                computing.extend(connect(server, held) for _ in range(2))
+                for connection in computing[-2:]:
+                    connection.sendall(computation)
+
+        with repeating(keep_memory_high):
+            eventually(lambda: len(computing) == 70 and status_mib(server.pid, "VmRSS") > RESERVATIONS_CUT_MIB, "memory pressure")
+            for _ in range(5):
+                client.bystander.large.insert_one({"text": "x" * 3_000_000})
+                client.bystander.items.insert_many({"text": "x" * 10_000} for _ in range(500))
+
+
+@pytest.mark.parametrize(
+    "request_bytes",
+    [encode({"ping": 1, "comment": "x" * 1_400_000})[:1_300_000], encode({"find": "large", "batchSize": 400, "singleBatch": True})],
+    ids=["incomplete messages", "unread batches"],
+)
+def test_large_buffers_count_as_retained_memory(server: Server, client: Client, request_bytes: bytes) -> None:
+    """The other memory alone causes no eviction."""
+    hostile = client[DATABASE]
+    hostile.items.insert_many({} for _ in range(9))
+    hostile.large.insert_many({"text": "x" * 15_000} for _ in range(400))
+
+    with ExitStack() as held:
+        for _ in range(spare_connections(client) - 40):
+            connect_to_database(server, held).sendall(INCOMPLETE_REQUEST)
+        for _ in range(70):
+            hostile.command("aggregate", "items", pipeline=[{"$addFields": {"text": "x" * 500_000}}], cursor={"batchSize": 0})
+        connect_to_database(server, held).sendall(waiting_message_of_48_mb(client))
+        connections = [connect_to_database(server, held) for _ in range(30)]
+        assert not evictions(server)
+
+        for connection in connections:
+            with suppress(ConnectionError):
+                connection.sendall(request_bytes)
+        eventually(lambda: evictions(server), "an eviction")
