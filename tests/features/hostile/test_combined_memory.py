@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import select
 import socket
 import struct
@@ -13,6 +14,8 @@ import bson
 import pytest
 from attacker import DATABASE, encode, read_reply
 from observers import LIMIT, TOLERATED_MIB, memory_mib, repeating, status_mib
+from pymongo.database import Database
+from pymongo.errors import OperationFailure
 from test_connection_buffers import INCOMPLETE_REQUEST, connect
 from test_mechanisms import Client, spare_connections
 from test_retained_memory import evictions
@@ -27,7 +30,8 @@ RESERVATIONS_CUT_MIB = 512 * 0.85
 
 @pytest.fixture
 def server() -> Iterator[Server]:
-    with Server(*LIMIT) as server:
+    exempt = ("--setParameter", 'maxIncomingConnectionsOverride={"ranges": ["127.0.0.1"]}')
+    with Server(*LIMIT, *exempt) as server:
         yield server
         assert memory_mib(server) <= TOLERATED_MIB
 
@@ -43,6 +47,10 @@ def connect_to_database(server: Server, held: ExitStack) -> socket.socket:
     connection.sendall(encode({"count": "items"}))
     assert connection.recv(4096)
     return connection
+
+
+def open_cursor_of_500_kb(database: Database) -> None:
+    database.command("aggregate", "items", pipeline=[{"$addFields": {"text": "x" * 500_000}}], cursor={"batchSize": 0})
 
 
 def waiting_message_of_48_mb(client: Client) -> bytes:
@@ -70,7 +78,7 @@ def test_computations_below_the_threshold_for_cancellation_block_no_large_write(
         for _ in range(4600):
             connect_to_database(server, held).sendall(INCOMPLETE_REQUEST)
         for _ in range(200):
-            hostile.command("aggregate", "items", pipeline=[{"$addFields": {"text": "x" * 500_000}}], cursor={"batchSize": 0})
+            open_cursor_of_500_kb(hostile)
         connect_to_database(server, held).sendall(waiting_message_of_48_mb(client))
 
         computing: list[socket.socket] = []
@@ -97,7 +105,7 @@ def test_computations_below_the_threshold_for_cancellation_block_no_large_write(
 
 @pytest.mark.parametrize(
     "request_bytes",
-    [encode({"ping": 1, "comment": "x" * 1_400_000})[:1_300_000], encode({"find": "large", "batchSize": 400, "singleBatch": True})],
+    [encode({"ping": 1, "comment": "x" * 4_000_000})[:1_350_000], encode({"find": "large", "batchSize": 400, "singleBatch": True})],
     ids=["incomplete messages", "unread batches"],
 )
 def test_large_buffers_count_as_retained_memory(server: Server, client: Client, request_bytes: bytes) -> None:
@@ -106,16 +114,20 @@ def test_large_buffers_count_as_retained_memory(server: Server, client: Client, 
     hostile.items.insert_many({} for _ in range(9))
     hostile.large.insert_many({"text": "x" * 15_000} for _ in range(400))
 
-    with ExitStack() as held:
-        for _ in range(spare_connections(client) - 40):
-            connect_to_database(server, held).sendall(INCOMPLETE_REQUEST)
-        for _ in range(70):
-            hostile.command("aggregate", "items", pipeline=[{"$addFields": {"text": "x" * 500_000}}], cursor={"batchSize": 0})
-        connect_to_database(server, held).sendall(waiting_message_of_48_mb(client))
-        connections = [connect_to_database(server, held) for _ in range(30)]
-        assert not evictions(server)
+    def is_evicted_under_pressure() -> bool:
+        with suppress(OperationFailure):
+            client.bystander.large.replace_one({}, {"text": os.urandom(15_000_000)}, upsert=True)
+        return evictions(server) > 0
 
-        for connection in connections:
-            with suppress(ConnectionError):
+    with ExitStack() as held:
+        for _ in range(spare_connections(client) + 3000):
+            connect_to_database(server, held).sendall(INCOMPLETE_REQUEST)
+        connect_to_database(server, held).sendall(waiting_message_of_48_mb(client))
+
+        with suppress(ConnectionError, OperationFailure):
+            for connection in [connect_to_database(server, held) for _ in range(24)]:
                 connection.sendall(request_bytes)
-        eventually(lambda: evictions(server), "an eviction")
+            for _ in range(130):
+                open_cursor_of_500_kb(hostile)
+
+        eventually(is_evicted_under_pressure, "an eviction")

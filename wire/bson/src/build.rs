@@ -45,6 +45,13 @@ impl DocBuf {
         self.bytes
     }
 
+    /// Resizes the allocation to the document's size. It is reallocated even if it has that size, because
+    /// that moves it to the current memory account.
+    pub fn reallocate_exactly(&mut self) {
+        self.bytes.reserve_exact(1);
+        self.bytes.shrink_to_fit();
+    }
+
     /// Replaces the contents with a copy of `doc`, reusing the allocation.
     pub fn copy_from(&mut self, doc: RawDoc<'_>) {
         self.bytes.clear();

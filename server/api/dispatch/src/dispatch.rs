@@ -161,7 +161,13 @@ pub fn is_unacknowledged_write(server: &Server, request: &Request) -> bool {
 fn reserve_reply(server: &Server, operation: &Operation, reply: &mut FinishedReply) -> Result<()> {
     let bytes = reply.body.as_bytes().len();
     let budget = &server.workspace().memory;
-    operation.tenant.enter(|| reply.memory.account(bytes, budget, operation.is_write))
+    operation.tenant.enter(|| reply.memory.account(bytes, budget, operation.is_write))?;
+
+    // Until it is sent, a large reply counts for its connection, and for no more than it has reserved.
+    if reply.memory.is_reserved() {
+        operation.client.memory.enter(|| reply.body.reallocate_exactly());
+    }
+    Ok(())
 }
 
 /// Rejects the writes of a tenant that does not read its replies. Once a write has run, its reply

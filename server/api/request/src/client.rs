@@ -43,7 +43,7 @@ pub struct Client {
     pub is_tunnelled: bool,
     /// Limits the closed connections that continue, as they may still hold unacknowledged writes.
     pub lingering_quota: Option<FairQuota>,
-    /// What the connection allocates outside its operations, and its batches of results. It counts for [`Client::last_tenant`].
+    /// What the connection allocates outside its operations, and its large replies. It counts for [`Client::last_tenant`].
     pub memory: MemoryAccount,
     metadata: OnceLock<DocBuf>,
     /// The topology version last sent by a streaming `hello` on this connection.

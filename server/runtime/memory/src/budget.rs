@@ -476,6 +476,24 @@ mod tests {
     }
 
     #[test]
+    fn idle_tenant_is_refused_only_in_a_shortage() {
+        const MIB: usize = 1 << 20;
+        for used_mib in 750..1000 {
+            for operation_mib in [0, 1, 10, 19, 20, 50, 150] {
+                let process = measured(1000 * MIB, used_mib * MIB, 0);
+                let budget = Arc::new(MemoryBudget::in_process(250 * MIB, process));
+                let sizes = [("a", operation_mib), ("b", operation_mib)];
+                let _running = start_operations(&budget.consumers, &sizes);
+                budget.enforce(None);
+
+                let is_granted = MemoryCharge::new(&budget, MemoryUser::Cursors).try_hold(50 * MIB);
+                let has_shortage = budget.process.has_shortage(budget.consumers.bytes());
+                assert!(is_granted || has_shortage, "{used_mib} MiB with {sizes:?}");
+            }
+        }
+    }
+
+    #[test]
     fn charge_counts_until_dropped() {
         let budget = Arc::new(MemoryBudget::new(100));
         let mut sort = MemoryCharge::new(&budget, MemoryUser::Stages);

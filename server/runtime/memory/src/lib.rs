@@ -25,7 +25,7 @@ pub use fair_quota::{FairQuota, QuotaClaim};
 pub use fair_semaphore::{FairPermit, FairSemaphore, PendingPermit, PermitDuration};
 pub use process::{ChildMemory, MemoryPressure, MemoryProbe, ProcessMemory};
 pub use quire_allocator::{
-    ExternalMemory, FragmentationScan, MemoryAccount, ScanScope, infallible, unattributed,
+    ExternalMemory, FragmentationScan, MemoryAccount, ScanScope, unattributed,
 };
 pub use spills::{SpillCounters, SpillCounts, SpillingStage};
 pub use tenant::Tenant;

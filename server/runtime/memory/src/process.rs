@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 /// The percentages of the limit at which each reaction begins.
 const RESTORE_CACHES_PERCENT: usize = 70;
 const SHRINK_CACHES_PERCENT: usize = 75;
+const SHORTAGE_PERCENT: usize = 80;
 const SPILL_PERCENT: usize = 85;
 const CANCEL_PERCENT: usize = 90;
 
@@ -77,7 +78,7 @@ impl ProcessMemory {
     }
 
     /// Returns the pressure that would remain if `bytes` were freed.
-    pub fn pressure_without(&self, bytes: usize) -> MemoryPressure {
+    pub(crate) fn pressure_without(&self, bytes: usize) -> MemoryPressure {
         match self.used_bytes().saturating_sub(bytes) {
             used if used <= self.part(SHRINK_CACHES_PERCENT) => MemoryPressure::None,
             used if used <= self.part(SPILL_PERCENT) => MemoryPressure::ShrinkCaches,
@@ -85,6 +86,12 @@ impl ProcessMemory {
             used if used <= self.limit_bytes => MemoryPressure::Cancel,
             _ => MemoryPressure::OverLimit,
         }
+    }
+
+    /// Returns whether requests would have too little room, even if the `operation_bytes` of all running ones were freed.
+    /// The threshold is below that for reservations, because small operations are never cancelled to make room.
+    pub fn has_shortage(&self, operation_bytes: usize) -> bool {
+        self.used_bytes().saturating_sub(operation_bytes) > self.part(SHORTAGE_PERCENT)
     }
 
     /// Measures the process. If `needs_reaction` holds, returns the allocator's free

@@ -6,7 +6,7 @@ use super::idle_spill::spill_if_needed;
 use quire_bson::{ArrayBuilder, DocBuf, DocBuilder, ParentDocument, RawDoc, RawValue};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::{Query, QueryStep, TimeSlice, Watch};
-use quire_memory::infallible;
+use quire_memory::{MemoryBudget, unattributed};
 use quire_query::PipelineRow;
 use quire_query::abort::AbortShield;
 use quire_query::pipeline::{Flow, Stopped};
@@ -76,8 +76,7 @@ impl ReplyBatch {
 
     /// Appends a document, or returns false if it must wait for the next batch. `missing` is the
     /// number of documents still wanted.
-    fn take(&mut self, doc: RawDoc<'_>, missing: u64, context: &Context<'_>) -> Result<bool> {
-        let budget = &context.server.workspace().memory;
+    fn take(&mut self, doc: RawDoc<'_>, missing: u64, budget: &Arc<MemoryBudget>) -> Result<bool> {
         let bytes = doc.as_bytes().len();
         let grown = self.documents.len().saturating_add(bytes);
         let has_memory = match self.documents.is_empty() || self.is_only_batch {
@@ -98,10 +97,11 @@ impl ReplyBatch {
             // assuming documents of similar size.
             let missing = usize::try_from(missing).unwrap_or(usize::MAX);
             let expected = bytes.saturating_mul(missing).min(RESERVE_BYTES_MAX);
-            for_connection(context, || self.documents.reserve(expected));
+            unattributed(|| self.documents.reserve(expected));
         }
         if fits {
-            for_connection(context, || self.documents.push_doc(doc));
+            // The batch has its own reservation, and must not count as state of the cursor.
+            unattributed(|| self.documents.push_doc(doc));
         }
         Ok(fits)
     }
@@ -114,12 +114,6 @@ impl ReplyBatch {
         let last = last.and_then(|event| event.value().as_document()?.get("_id")?.as_document());
         self.resume_token = Some(last.map_or(seen, DocBuf::from));
     }
-}
-
-/// Grows a batch, which has a reservation. Its memory counts for the connection that sends it, not as state of the cursor.
-#[inline]
-fn for_connection<T>(context: &Context<'_>, grow: impl FnOnce() -> T) -> T {
-    context.operation.client.memory.enter(|| infallible(grow))
 }
 
 /// Returns the error for an oversized result, which stages such as `$lookup` and `$group` can
@@ -152,8 +146,9 @@ pub async fn fill(
     }
     // A change stream never runs out of input, so limit the time spent filling a batch.
     let began = query.is_change_stream().then(Instant::now);
+    let budget = &context.server.workspace().memory;
     if let Some(doc) = held_back.take()
-        && !batch.take(doc.as_raw(), wanted, context)?
+        && !batch.take(doc.as_raw(), wanted, budget)?
     {
         *held_back = Some(doc);
     }
@@ -176,7 +171,7 @@ pub async fn fill(
     }
     batch.record_resume_token(query);
     if batch.is_truncated && batch.documents.is_empty() {
-        return Err(ReplyMemory::limit_error(&context.server.workspace().memory).into());
+        return Err(ReplyMemory::limit_error(budget).into());
     }
     Ok(batch)
 }
@@ -192,8 +187,9 @@ fn run_slice(
     let view = context.view()?;
     query.resume(&view)?;
     let missing = wanted.saturating_sub(batch.count());
+    let budget = &context.server.workspace().memory;
     let mut take = |row: PipelineRow<'_>| {
-        if !batch.take(row.doc, missing, context)? {
+        if !batch.take(row.doc, missing, budget)? {
             *held_back = Some(DocBuf::from(row.doc));
             return Ok(Flow::Full);
         }

@@ -2,7 +2,7 @@
 //! `errorLabels`.
 
 use quire_bson::{Document, doc};
-use quire_in_process::{Rig, lsid};
+use quire_in_process::{Rig, lsid, request};
 
 fn retryable_insert() -> Document {
     doc! {"insert": "c", "documents": [{}], "lsid": lsid(1), "txnNumber": 1_i64}
@@ -55,4 +55,22 @@ fn only_retryable_writes_get_retry_label() {
     duplicate.insert("documents", vec![doc! {"_id": 1}, doc! {"_id": 1}]);
     let reply = primary.run("db", duplicate);
     assert!(reply.contains_key("writeErrors") && !reply.contains_key("errorLabels"), "{reply}");
+}
+
+#[test]
+fn large_reply_keeps_no_spare_capacity() {
+    let rig = Rig::primary();
+    for (collection, count) in [("single", 1), ("batch", 90)] {
+        let documents = vec![doc! {"text": "x".repeat(900_000 / count)}; count];
+        rig.ok("db", doc! {"insert": collection, "documents": documents});
+
+        for command in [
+            doc! {"find": collection},
+            doc! {"findAndModify": "single", "update": {"$inc": {"n": 1}}},
+        ] {
+            let body = rig.respond(&request("db", command, &[])).body.into_bytes();
+            assert!(body.len() > 900_000);
+            assert_eq!(body.capacity(), body.len());
+        }
+    }
 }

@@ -50,7 +50,7 @@ impl RetainedMemoryLimit {
         self.checked_at = Instant::now();
 
         let budget = &self.server.workspace().memory;
-        if budget.process.pressure_without(budget.consumers.bytes()) < MemoryPressure::Spill {
+        if !budget.process.has_shortage(budget.consumers.bytes()) {
             self.shortage.relieve(interval);
             return;
         }
