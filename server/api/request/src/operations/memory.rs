@@ -135,23 +135,20 @@ impl MemoryConsumer for Operation {
     }
 
     fn cancel(&self) {
-        self.stop(Stop::OutOfMemory);
-
         // Unauthenticated clients must not be able to fill the log.
-        if self.tenant.is_anonymous() {
-            return;
+        if !self.tenant.is_anonymous() {
+            tracing::info!(
+                target: "COMMAND",
+                id = 7_148_002,
+                ctx = self.client.name(),
+                opId = self.id,
+                command = self.command.name,
+                ns = self.namespace,
+                memoryBytes = self.account.footprint_bytes(),
+                peakMemoryBytes = self.account.peak_bytes(),
+                "Cancelled an operation to stay within the memory limit"
+            );
         }
-
-        tracing::info!(
-            target: "COMMAND",
-            id = 7_148_002,
-            ctx = self.client.name(),
-            opId = self.id,
-            command = self.command.name,
-            ns = self.namespace,
-            memoryBytes = self.account.footprint_bytes(),
-            peakMemoryBytes = self.account.peak_bytes(),
-            "Cancelled an operation to stay within the memory limit"
-        );
+        self.stop(Stop::OutOfMemory);
     }
 }
