@@ -141,6 +141,14 @@ impl MemoryBudget {
         self.consumers.is_filling() && (is_large || self.consumers.risks_cancellation(stage_bytes))
     }
 
+    /// Returns whether memory that no cancellation would free makes the large requests of an idle tenant fail, either
+    /// because it cannot reserve, or because its operations have no room.
+    pub fn has_shortage(&self) -> bool {
+        let idle_pressure = self.process.pressure_without(self.consumers.preemptible_bytes(0));
+        idle_pressure >= MemoryPressure::Spill
+            || !self.process.leaves_room_for_operations(self.consumers.bytes())
+    }
+
     fn is_under_pressure(&self) -> bool {
         self.process.pressure() >= MemoryPressure::Spill
     }
@@ -184,7 +192,8 @@ impl MemoryBudget {
     fn pressure_for(&self, tenant: Tenant) -> MemoryPressure {
         match self.process.pressure() {
             MemoryPressure::Spill | MemoryPressure::Cancel => {
-                self.process.pressure_without(self.consumers.preemptible_bytes(tenant))
+                let own_bytes = self.consumers.bytes_of(tenant);
+                self.process.pressure_without(self.consumers.preemptible_bytes(own_bytes))
             }
             pressure => pressure,
         }
@@ -482,13 +491,12 @@ mod tests {
             for operation_mib in [0, 1, 10, 19, 20, 50, 150] {
                 let process = measured(1000 * MIB, used_mib * MIB, 0);
                 let budget = Arc::new(MemoryBudget::in_process(250 * MIB, process));
-                let sizes = [("a", operation_mib), ("b", operation_mib)];
+                let sizes = ["a", "b", "c", "d", "e", "f"].map(|name| (name, operation_mib));
                 let _running = start_operations(&budget.consumers, &sizes);
                 budget.enforce(None);
 
                 let is_granted = MemoryCharge::new(&budget, MemoryUser::Cursors).try_hold(50 * MIB);
-                let has_shortage = budget.process.has_shortage(budget.consumers.bytes());
-                assert!(is_granted || has_shortage, "{used_mib} MiB with {sizes:?}");
+                assert!(is_granted || budget.has_shortage(), "{used_mib} MiB with {sizes:?}");
             }
         }
     }

@@ -101,12 +101,14 @@ impl MemoryConsumers {
         *self.heaviest_tenant.lock() == Some(tenant)
     }
 
-    /// Returns the memory that cancellations would take from other tenants before `tenant` loses an operation.
-    pub(crate) fn preemptible_bytes(&self, tenant: Tenant) -> usize {
-        let tenant_bytes = self.tenant_bytes.lock();
-        let own_bytes = tenant_bytes.get(&tenant).copied().unwrap_or(0);
+    pub(crate) fn bytes_of(&self, tenant: Tenant) -> usize {
+        self.tenant_bytes.lock().get(&tenant).copied().unwrap_or(0)
+    }
+
+    /// Returns the memory that cancellations would take from others, before a tenant whose operations use `own_bytes` loses one.
+    pub(crate) fn preemptible_bytes(&self, own_bytes: usize) -> usize {
         let protected_bytes = own_bytes.max(self.heavy_tenant_bytes());
-        tenant_bytes.values().map(|bytes| bytes.saturating_sub(protected_bytes)).sum()
+        self.tenant_bytes.lock().values().map(|bytes| bytes.saturating_sub(protected_bytes)).sum()
     }
 
     fn heavy_tenant_bytes(&self) -> usize {

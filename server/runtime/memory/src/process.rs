@@ -88,10 +88,9 @@ impl ProcessMemory {
         }
     }
 
-    /// Returns whether requests would have too little room, even if the `operation_bytes` of all running ones were freed.
-    /// The threshold is below that for reservations, because small operations are never cancelled to make room.
-    pub fn has_shortage(&self, operation_bytes: usize) -> bool {
-        self.used_bytes().saturating_sub(operation_bytes) > self.part(SHORTAGE_PERCENT)
+    /// Returns whether a large operation would have room, if the `operation_bytes` of all running ones were freed.
+    pub(crate) fn leaves_room_for_operations(&self, operation_bytes: usize) -> bool {
+        self.used_bytes().saturating_sub(operation_bytes) <= self.part(SHORTAGE_PERCENT)
     }
 
     /// Measures the process. If `needs_reaction` holds, returns the allocator's free

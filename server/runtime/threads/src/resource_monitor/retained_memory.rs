@@ -50,7 +50,7 @@ impl RetainedMemoryLimit {
         self.checked_at = Instant::now();
 
         let budget = &self.server.workspace().memory;
-        if !budget.process.has_shortage(budget.consumers.bytes()) {
+        if !budget.has_shortage() {
             self.shortage.relieve(interval);
             return;
         }

@@ -1,6 +1,6 @@
 //! Decides when a lasting memory shortage evicts a tenant that is within its share.
 //!
-//! A *shortage* is memory pressure that the end of all running operations would not relieve. Until it ends, the large
+//! A *shortage* is memory pressure that no cancellation of operations would relieve. Until it ends, the large
 //! requests of every tenant fail. Its victim may be innocent, so it is not suspended, and each eviction has a grace period.
 
 use quire_memory::Tenant;
