@@ -3,7 +3,7 @@
 use crate::machine;
 use quire_config::Settings;
 use quire_memory::{MemoryBudget, MemoryProbe, ProcessMemory};
-use std::fs::{self, File};
+use std::fs::File;
 use std::os::unix::fs::FileExt;
 
 /// By default, requests and the cache each get at most the limit divided by this.
@@ -52,11 +52,7 @@ pub fn budget(settings: &Settings, release_free_pages: fn()) -> MemoryBudget {
         .unwrap_or_else(|| default_request_bytes(limit, settings.storage.cache_bytes));
 
     let to_usize = |bytes| usize::try_from(bytes).unwrap_or(usize::MAX);
-    let probe = ResidentMemory {
-        statm: File::open("/proc/self/statm").ok(),
-        program_bytes: fs::metadata("/proc/self/exe").map_or(0, |program| to_usize(program.len())),
-        release_free_pages,
-    };
+    let probe = ResidentMemory { statm: File::open("/proc/self/statm").ok(), release_free_pages };
     MemoryBudget::in_process(
         to_usize(requests),
         ProcessMemory::new(to_usize(limit), Box::new(probe)),
@@ -72,7 +68,6 @@ fn default_request_bytes(limit_bytes: u64, cache_bytes: Option<u64>) -> u64 {
 struct ResidentMemory {
     /// Kept open, so that measuring is one system call and needs no free descriptor.
     statm: Option<File>,
-    program_bytes: usize,
     release_free_pages: fn(),
 }
 
@@ -80,15 +75,20 @@ impl ResidentMemory {
     fn read(&self) -> Option<usize> {
         let mut buffer = [0; 128];
         let length = self.statm.as_ref()?.read_at(&mut buffer, 0).ok()?;
-        let mut fields = str::from_utf8(buffer.get(..length)?).ok()?.split(' ').skip(1);
-        let mut next_bytes =
-            || Some(fields.next()?.parse::<usize>().ok()? * rustix::param::page_size());
-        let resident = next_bytes()?;
-        let mapped_files = next_bytes()?;
-
-        // The kernel drops mapped search indexes when it needs the memory, but the code must stay.
-        Some(resident.saturating_sub(mapped_files) + mapped_files.min(self.program_bytes))
+        let pages = counted_pages(str::from_utf8(buffer.get(..length)?).ok()?)?;
+        Some(pages * rustix::param::page_size())
     }
+}
+
+/// Returns the pages that count towards the limit, given the contents of `/proc/self/statm`.
+fn counted_pages(statm: &str) -> Option<usize> {
+    let mut fields = statm.split(' ').skip(1).map(str::parse::<usize>);
+    let resident = fields.next()?.ok()?;
+    let mapped_files = fields.next()?.ok()?;
+    let code = fields.next()?.ok()?;
+
+    // The kernel drops mapped search indexes when it needs the memory, but the code must stay.
+    Some(resident.saturating_sub(mapped_files) + mapped_files.min(code))
 }
 
 impl MemoryProbe for ResidentMemory {
@@ -103,7 +103,13 @@ impl MemoryProbe for ResidentMemory {
 
 #[cfg(test)]
 mod tests {
-    use super::default_request_bytes;
+    use super::{counted_pages, default_request_bytes};
+
+    #[test]
+    fn mapped_files_count_up_to_the_size_of_the_code() {
+        assert_eq!(counted_pages("9000 130 30 50 0 800 0\n"), Some(130));
+        assert_eq!(counted_pages("9000 400 300 50 0 800 0\n"), Some(150));
+    }
 
     #[test]
     fn request_share_follows_the_limit_and_the_cache() {
