@@ -58,7 +58,7 @@ impl RetainedMemoryLimit {
         // A suspended tenant has nothing more to give up.
         let operations = self.server.operations();
         let mut candidates = operations.retained.measure();
-        add_connections(&mut candidates, &self.server);
+        add_connections(&mut candidates, &self.server, |_| true);
         add_databases(&mut candidates, self.server.search().retained_bytes_by_database());
         candidates.retain(|tenant, _| !operations.suspensions.for_memory.contains(*tenant));
 
@@ -95,7 +95,8 @@ fn current_victims(server: &Server) -> BTreeSet<Tenant> {
         return BTreeSet::new();
     }
 
-    add_connections(&mut retained, server);
+    // A message with an overdraft may exceed its tenant's share.
+    add_connections(&mut retained, server, |client| !client.has_overdraft());
 
     // The primary limits the catalog, but cannot know how fragmented it is on other members.
     let catalog = server.groups().replicated().documents.catalog();
@@ -105,10 +106,14 @@ fn current_victims(server: &Server) -> BTreeSet<Tenant> {
     select_victims(&retained, budget, budget.process.limit_bytes())
 }
 
-fn add_connections(retained: &mut BTreeMap<Tenant, usize>, server: &Server) {
+fn add_connections(
+    retained: &mut BTreeMap<Tenant, usize>,
+    server: &Server,
+    counts: impl Fn(&Client) -> bool,
+) {
     for client in server.host().clients() {
         let bytes = client.memory.footprint_bytes();
-        if bytes > 0 && !client.is_member_link() && !client.has_overdraft() {
+        if bytes > 0 && !client.is_member_link() && counts(&client) {
             *retained.entry(client.last_tenant()).or_default() += bytes;
         }
     }
