@@ -343,15 +343,21 @@ impl<S: Socket> ServedConnection<S> {
 
         let bytes = message.len();
         let plain_bytes = uncompressed_size(&message).min(limits.message_bytes_max);
-        if plain_bytes > bytes.max(SHORT_BYTES)
-            && let Err(error) = self.reserve_undecoded(plain_bytes).await
-        {
+        let expands = plain_bytes > bytes.max(SHORT_BYTES);
+        if expands && let Err(error) = self.reserve_undecoded(plain_bytes).await {
             let rejection = MessageRejection::for_partial_message(&message, error.into());
             return Ok(Err(Rejected::WithReply(rejection.ok_or(CloseReason::HungUp)?)));
         }
 
         let tenant = self.client.last_tenant();
-        let decoded = run_codec(tenant, bytes.max(plain_bytes), || decode(message, limits)).await;
+        let process = &self.server.workspace().memory.process;
+        let decode = || {
+            // Other messages may have taken the free memory while this one waited for a thread.
+            let has_room = !expands || process.has_room_now(plain_bytes);
+            has_room.then(|| decode(message, limits))
+        };
+        let decoded =
+            run_codec(tenant, bytes.max(plain_bytes), decode).await.ok_or(CloseReason::HungUp)?;
         self.traffic.received(bytes, decoded.as_ref().ok().and_then(Request::compression));
         let Ok(request) = decoded else { return Ok(decoded) };
         if let Err(error) = self.reserve_for_work(&request).await {

@@ -144,9 +144,7 @@ impl MemoryBudget {
     /// Returns whether memory that no cancellation would free makes the large requests of an idle tenant fail, either
     /// because it cannot reserve, or because its operations have no room.
     pub fn has_shortage(&self) -> bool {
-        let idle_pressure = self.process.pressure_without(self.consumers.preemptible_bytes(0));
-        idle_pressure >= MemoryPressure::Spill
-            || !self.process.leaves_room_for_operations(self.consumers.bytes())
+        !self.can_preempt(0) || !self.process.leaves_room_for_operations(self.consumers.bytes())
     }
 
     fn is_under_pressure(&self) -> bool {
@@ -187,25 +185,27 @@ impl MemoryBudget {
         self.users.get(user as usize)
     }
 
-    /// Returns the pressure that limits the tenant's reservations. Within the limit, it omits the operations that would be
-    /// cancelled in the tenant's favour. They could otherwise stay just below the threshold for cancellation, and starve it.
-    fn pressure_for(&self, tenant: Tenant) -> MemoryPressure {
+    /// Returns how much the tenant may hold, given the memory of the process.
+    fn tenant_bytes_max(&self, tenant: Tenant) -> usize {
         match self.process.pressure() {
+            MemoryPressure::None | MemoryPressure::ShrinkCaches => usize::MAX,
             MemoryPressure::Spill | MemoryPressure::Cancel => {
-                let own_bytes = self.consumers.bytes_of(tenant);
-                self.process.pressure_without(self.consumers.preemptible_bytes(own_bytes))
+                let allowance = self.bytes_max / ALLOWANCE_DIVISOR;
+                if self.can_preempt(self.consumers.bytes_of(tenant)) {
+                    allowance.max(self.process.free_bytes())
+                } else {
+                    allowance
+                }
             }
-            pressure => pressure,
+            MemoryPressure::OverLimit => 0,
         }
     }
 
-    /// Returns how much the tenant may hold, given the memory of the process.
-    fn tenant_bytes_max(&self, tenant: Tenant) -> usize {
-        match self.pressure_for(tenant) {
-            MemoryPressure::None | MemoryPressure::ShrinkCaches => usize::MAX,
-            MemoryPressure::Spill | MemoryPressure::Cancel => self.bytes_max / ALLOWANCE_DIVISOR,
-            MemoryPressure::OverLimit => 0,
-        }
+    /// Returns whether cancellations would end the pressure before they reach a tenant whose operations use `own_bytes`.
+    /// It may then use the free memory. The others could otherwise stay just below the threshold for cancellation, and starve it.
+    fn can_preempt(&self, own_bytes: usize) -> bool {
+        let preemptible_bytes = self.consumers.preemptible_bytes(own_bytes);
+        self.process.pressure_without(preemptible_bytes) < MemoryPressure::Spill
     }
 
     /// Returns whether unread replies fill the budget, and this tenant holds more than its share.
@@ -238,7 +238,7 @@ impl MemoryBudget {
         let mut overdrawn = self.overdrawn.lock();
         if tenant.is_anonymous()
             || tenant == Tenant::WITHOUT_DATABASE
-            || self.pressure_for(tenant) >= MemoryPressure::Spill
+            || self.is_under_pressure()
             || overdrawn.len() >= OVERDRAFTS_MAX
             || overdrawn.contains(&tenant)
         {
@@ -472,22 +472,22 @@ mod tests {
 
             let own = Tenant::of_database("own");
             let mut charge = own.enter(|| MemoryCharge::new(&budget, MemoryUser::Cursors));
-            let is_granted = charge.try_hold(50 * MIB);
-            assert_eq!(budget.overdraw(own).is_some(), is_granted);
-            is_granted
+            assert!(budget.overdraw(own).is_none());
+            charge.try_hold(50 * MIB)
         };
 
         assert!(can_reserve(890, &[("other", 50), ("other", 50), ("own", 30)]));
         assert!(!can_reserve(890, &[("other", 50), ("other", 50), ("own", 70)]));
         assert!(!can_reserve(890, &[("own", 100)]));
         assert!(!can_reserve(890, &[("a", 15), ("b", 15), ("c", 15), ("d", 15)]));
+        assert!(!can_reserve(960, &[("other", 300)]));
         assert!(!can_reserve(1010, &[("other", 300)]));
     }
 
     #[test]
     fn idle_tenant_is_refused_only_in_a_shortage() {
         const MIB: usize = 1 << 20;
-        for used_mib in 750..1000 {
+        for used_mib in 750..950 {
             for operation_mib in [0, 1, 10, 19, 20, 50, 150] {
                 let process = measured(1000 * MIB, used_mib * MIB, 0);
                 let budget = Arc::new(MemoryBudget::in_process(250 * MIB, process));

@@ -122,9 +122,19 @@ impl ProcessMemory {
         self.used_bytes().saturating_add(bytes) <= self.limit_bytes
     }
 
+    /// Measures the process, and returns whether it can allocate `bytes` more.
+    pub fn has_room_now(&self, bytes: usize) -> bool {
+        self.measure(|process| !process.has_room(bytes));
+        self.has_room(bytes)
+    }
+
+    pub(crate) fn free_bytes(&self) -> usize {
+        self.limit_bytes.saturating_sub(self.used_bytes())
+    }
+
     /// Returns whether a few operations could exhaust the remaining memory between two checks.
     pub fn is_scarce(&self) -> bool {
-        self.limit_bytes.saturating_sub(self.used_bytes()) < SCARCE_BYTES
+        self.free_bytes() < SCARCE_BYTES
     }
 
     /// Returns how much memory cancellations must free. The largest operation must have room to
