@@ -39,8 +39,6 @@ pub struct MemoryConsumers {
     registered: Mutex<Vec<Weak<dyn MemoryConsumer>>>,
     measured_bytes: AtomicUsize,
     tenant_bytes: Mutex<BTreeMap<Tenant, usize>>,
-    /// The tenant that would lose the next operation.
-    heaviest_tenant: Mutex<Option<Tenant>>,
     cancellations: AtomicU64,
 }
 
@@ -56,7 +54,6 @@ impl MemoryConsumers {
             registered: Mutex::default(),
             measured_bytes: AtomicUsize::new(0),
             tenant_bytes: Mutex::default(),
-            heaviest_tenant: Mutex::default(),
             cancellations: AtomicU64::new(0),
         }
     }
@@ -98,7 +95,7 @@ impl MemoryConsumers {
     }
 
     fn is_heaviest(&self, tenant: Tenant) -> bool {
-        *self.heaviest_tenant.lock() == Some(tenant)
+        heaviest_tenant(&self.tenant_bytes.lock()) == Some(tenant)
     }
 
     pub(crate) fn bytes_of(&self, tenant: Tenant) -> usize {
@@ -130,9 +127,7 @@ impl MemoryConsumers {
         let total: usize = running.iter().map(|measured| measured.bytes).sum();
         self.measured_bytes.store(total, Ordering::Relaxed);
         let tenant_bytes = bytes_by_tenant(&running);
-        let heaviest =
-            tenant_bytes.iter().max_by_key(|(_, bytes)| **bytes).map(|(tenant, _)| *tenant);
-        *self.heaviest_tenant.lock() = heaviest;
+        let heaviest = heaviest_tenant(&tenant_bytes);
         *self.tenant_bytes.lock() = tenant_bytes;
 
         // Measure the process second. Otherwise memory that an earlier victim frees in between would
@@ -185,6 +180,11 @@ fn bytes_by_tenant(running: &[Measurement]) -> BTreeMap<Tenant, usize> {
         *tenant_bytes.entry(measured.consumer.tenant()).or_default() += measured.bytes;
     }
     tenant_bytes
+}
+
+/// Returns the tenant that would lose the next operation.
+fn heaviest_tenant(tenant_bytes: &BTreeMap<Tenant, usize>) -> Option<Tenant> {
+    tenant_bytes.iter().max_by_key(|(_, bytes)| **bytes).map(|(tenant, _)| *tenant)
 }
 
 fn small_operation_bytes(running: &[Measurement], tenant: Tenant) -> usize {
