@@ -1,4 +1,4 @@
-"""One database holds several kinds of memory at once. Each is within its own limit, but their sum is not."""
+"""Several kinds of memory are in use at once. Each is within its own limit, but their sum is not."""
 
 from __future__ import annotations
 
@@ -13,15 +13,17 @@ from functools import reduce
 import bson
 import pytest
 from attacker import DATABASE, encode, read_reply
-from observers import LIMIT, TOLERATED_MIB, memory_mib, repeating, status_mib
+from observers import LIMIT, MIB, TOLERATED_MIB, memory_mib, repeating, status_mib
 from pymongo.database import Database
 from pymongo.errors import OperationFailure
 from test_connection_buffers import INCOMPLETE_REQUEST, connect
 from test_mechanisms import Client, spare_connections
 from test_retained_memory import evictions
 
-from harness.server import Server
+from harness.fail_points import configure
+from harness.server import TEST_COMMANDS, Server
 from harness.waiting import eventually
+from harness.wire import op_compressed
 
 pytestmark = pytest.mark.tier3
 
@@ -31,7 +33,7 @@ RESERVATIONS_CUT_MIB = 512 * 0.85
 @pytest.fixture
 def server() -> Iterator[Server]:
     exempt = ("--setParameter", 'maxIncomingConnectionsOverride={"ranges": ["127.0.0.1"]}')
-    with Server(*LIMIT, *exempt) as server:
+    with Server(*LIMIT, *TEST_COMMANDS, *exempt) as server:
         yield server
         assert memory_mib(server) <= TOLERATED_MIB
 
@@ -53,11 +55,25 @@ def open_cursor_of_500_kb(database: Database) -> None:
     database.command("aggregate", "items", pipeline=[{"$addFields": {"text": "x" * 500_000}}], cursor={"batchSize": 0})
 
 
-def waiting_message_of_48_mb(client: Client) -> bytes:
-    hello = encode({"hello": 1, "topologyVersion": client.admin.command("hello")["topologyVersion"], "maxAwaitTimeMS": 3_600_000})
+def waiting_message_of_48_mb(client: Client, database: str = DATABASE) -> bytes:
+    version = client.admin.command("hello")["topologyVersion"]
+    hello = encode({"hello": 1, "topologyVersion": version, "maxAwaitTimeMS": 3_600_000, "$db": database})
     sequence = b"padding\0" + bson.encode({"text": "x" * 15_900_000}) * 3
     message = hello[4:] + struct.pack("<Bi", 1, 4 + len(sequence)) + sequence
     return struct.pack("<i", 4 + len(message)) + message
+
+
+def leak_up_to(client: Client, target_mib: int) -> None:
+    """Fills the process with memory that belongs to no database."""
+
+    def is_reached() -> bool:
+        # The measurement lags, so each step leaks only a part of the remainder.
+        step_mib = (target_mib - client.admin.command("serverStatus")["isolation"]["memoryBytes"] // MIB) // 4
+        if step_mib > 0:
+            configure(client, "quireTask", {"times": 1}, {"task": "ttl", "leakBytes": min(step_mib, 32) * MIB})
+        return step_mib <= 0
+
+    eventually(is_reached, "the leak")
 
 
 def endless_computation_of_2_mb() -> bytes:
@@ -131,3 +147,27 @@ def test_large_buffers_count_as_retained_memory(server: Server, client: Client, 
                 open_cursor_of_500_kb(hostile)
 
         eventually(is_evicted_under_pressure, "an eviction")
+
+
+def test_shortage_evicts_messages_with_an_overdraft(server: Server, client: Client) -> None:
+    """The two messages are the only memory that an eviction can free."""
+    with ExitStack() as held:
+        for database in ["first", "second"]:
+            connect(server, held).sendall(waiting_message_of_48_mb(client, database))
+            eventually(lambda: list(client.admin.aggregate([{"$currentOp": {}}, {"$match": {"ns": f"{database}.$cmd"}}])), "the message")
+
+        leak_up_to(client, 425)
+        eventually(lambda: evictions(server) > 0, "an eviction")
+
+
+def test_burst_of_compressed_messages_stays_within_the_limit(server: Server, client: Client) -> None:
+    """All of them can reserve their memory before the first one is decompressed."""
+    message = op_compressed(waiting_message_of_48_mb(client))
+    leak_up_to(client, 430)
+
+    with ExitStack() as held:
+        connections = [connect(server, held) for _ in range(8)]
+        for connection in connections:
+            connection.sendall(message)
+        assert select.select(connections, [], [], 60)[0]
+    assert memory_mib(server) <= 512 * 1.05

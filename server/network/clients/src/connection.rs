@@ -350,14 +350,12 @@ impl<S: Socket> ServedConnection<S> {
         }
 
         let tenant = self.client.last_tenant();
-        let process = &self.server.workspace().memory.process;
-        let decode = || {
-            // Other messages may have taken the free memory while this one waited for a thread.
-            let has_room = !expands || process.has_room_now(plain_bytes);
-            has_room.then(|| decode(message, limits))
+        let decoded = if expands {
+            let decompressing = self.intake.decompress(tenant, message, plain_bytes, limits);
+            Box::pin(decompressing).await.map_err(|_| CloseReason::HungUp)?
+        } else {
+            run_codec(tenant, bytes, || decode(message, limits)).await
         };
-        let decoded =
-            run_codec(tenant, bytes.max(plain_bytes), decode).await.ok_or(CloseReason::HungUp)?;
         self.traffic.received(bytes, decoded.as_ref().ok().and_then(Request::compression));
         let Ok(request) = decoded else { return Ok(decoded) };
         if let Err(error) = self.reserve_for_work(&request).await {

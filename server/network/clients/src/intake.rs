@@ -6,6 +6,8 @@
 //! still gets no memory is discarded and rejected.
 
 use quire_memory::{MemoryBudget, MemoryCharge, MemoryExhausted, MemoryUser, Overdraft, Tenant};
+use quire_protocol::{DecodeLimits, Rejected, Request, decode};
+use quire_threads::large_messages::run_codec;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::SemaphorePermit;
@@ -82,6 +84,30 @@ impl Intake {
             let is_short = bytes <= work_bytes(SHORT_BYTES);
             let backoff = if is_short { started.elapsed() / POLL_DIVISOR } else { Duration::ZERO };
             tokio::time::sleep(POLL_EVERY + backoff).await;
+        }
+        Err(self.memory.reject())
+    }
+
+    /// Decodes a message that expands to `plain_bytes`, once the process has room for them. Reservations do not ensure
+    /// that: they can exceed the free memory together, and it can shrink while the message waits for a thread.
+    pub(crate) async fn decompress(
+        &self,
+        tenant: Tenant,
+        mut message: Vec<u8>,
+        plain_bytes: usize,
+        limits: DecodeLimits,
+    ) -> Result<Result<Request, Rejected>, MemoryExhausted> {
+        let process = &self.memory.budget().process;
+        let started = Instant::now();
+        while started.elapsed() < WAIT_MAX {
+            let attempt = || {
+                let _pending = process.try_announce(plain_bytes)?;
+                Some(decode(std::mem::take(&mut message), limits))
+            };
+            if let Some(decoded) = run_codec(tenant, plain_bytes, attempt).await {
+                return Ok(decoded);
+            }
+            tokio::time::sleep(POLL_EVERY).await;
         }
         Err(self.memory.reject())
     }

@@ -44,6 +44,8 @@ pub struct ProcessMemory {
     probe: Option<Box<dyn MemoryProbe>>,
     resident_bytes: AtomicUsize,
     child_bytes: AtomicUsize,
+    /// The sum of all [`PendingAllocation`]s.
+    pending_bytes: AtomicUsize,
 }
 
 impl ProcessMemory {
@@ -57,6 +59,7 @@ impl ProcessMemory {
             probe: None,
             resident_bytes: AtomicUsize::new(0),
             child_bytes: AtomicUsize::new(0),
+            pending_bytes: AtomicUsize::new(0),
         }
     }
 
@@ -122,10 +125,15 @@ impl ProcessMemory {
         self.used_bytes().saturating_add(bytes) <= self.limit_bytes
     }
 
-    /// Measures the process, and returns whether it can allocate `bytes` more.
-    pub fn has_room_now(&self, bytes: usize) -> bool {
-        self.measure(|process| !process.has_room(bytes));
-        self.has_room(bytes)
+    /// Announces an allocation that cannot be cancelled. Fails unless the process has room for it and for all other
+    /// pending ones. Keep the result until the memory has been written, which makes it resident.
+    pub fn try_announce(&self, bytes: usize) -> Option<PendingAllocation<'_>> {
+        let pending = PendingAllocation { process: self, bytes };
+        let needed_bytes = self.pending_bytes.fetch_add(bytes, Ordering::SeqCst) + bytes;
+
+        // Measure second, so that an allocation which has just ended is not missed by both counts.
+        self.measure(|process| !process.has_room(needed_bytes));
+        self.has_room(needed_bytes).then_some(pending)
     }
 
     pub(crate) fn free_bytes(&self) -> usize {
@@ -147,6 +155,19 @@ impl ProcessMemory {
 
     fn part(&self, percent: usize) -> usize {
         self.limit_bytes / 100 * percent
+    }
+}
+
+/// Memory that is about to become resident. See [`ProcessMemory::try_announce`].
+#[derive(Debug)]
+pub struct PendingAllocation<'a> {
+    process: &'a ProcessMemory,
+    bytes: usize,
+}
+
+impl Drop for PendingAllocation<'_> {
+    fn drop(&mut self) {
+        self.process.pending_bytes.fetch_sub(self.bytes, Ordering::SeqCst);
     }
 }
 
@@ -211,6 +232,19 @@ pub(crate) mod tests {
     fn free_pages_are_released_only_under_pressure() {
         assert_eq!(measured(1000, 100, 600).used_bytes(), 700);
         assert_eq!(measured(1000, 100, 900).used_bytes(), 100);
+    }
+
+    #[test]
+    fn pending_allocations_share_the_free_memory() {
+        // The process has not been measured yet, and its free pages must not count.
+        let process = ProcessMemory::new(1000, Box::new(FakeProbe { live: 700, free: 250.into() }));
+        assert!(process.try_announce(301).is_none());
+
+        let first = process.try_announce(200).unwrap();
+        assert!(process.try_announce(101).is_none() && process.try_announce(100).is_some());
+
+        drop(first);
+        assert!(process.try_announce(300).is_some());
     }
 
     #[test]
