@@ -141,10 +141,9 @@ impl MemoryBudget {
         self.consumers.is_filling() && (is_large || self.consumers.risks_cancellation(stage_bytes))
     }
 
-    /// Returns whether memory that no cancellation would free makes the large requests of an idle tenant fail, either
-    /// because it cannot reserve, or because its operations have no room.
+    /// Returns whether memory that no cancellation would free leaves no room for large requests.
     pub fn has_shortage(&self) -> bool {
-        !self.can_preempt(0) || !self.process.leaves_room_for_operations(self.consumers.bytes())
+        !self.process.leaves_room_for_operations(self.consumers.bytes())
     }
 
     fn is_under_pressure(&self) -> bool {
@@ -191,7 +190,7 @@ impl MemoryBudget {
             MemoryPressure::None | MemoryPressure::ShrinkCaches => usize::MAX,
             MemoryPressure::Spill | MemoryPressure::Cancel => {
                 let allowance = self.bytes_max / ALLOWANCE_DIVISOR;
-                if self.can_preempt(self.consumers.bytes_of(tenant)) {
+                if self.can_preempt(tenant) {
                     allowance.max(self.process.free_bytes())
                 } else {
                     allowance
@@ -201,10 +200,10 @@ impl MemoryBudget {
         }
     }
 
-    /// Returns whether cancellations would end the pressure before they reach a tenant whose operations use `own_bytes`.
+    /// Returns whether cancellations would end the pressure before they reach this tenant.
     /// It may then use the free memory. The others could otherwise stay just below the threshold for cancellation, and starve it.
-    fn can_preempt(&self, own_bytes: usize) -> bool {
-        let preemptible_bytes = self.consumers.preemptible_bytes(own_bytes);
+    fn can_preempt(&self, tenant: Tenant) -> bool {
+        let preemptible_bytes = self.consumers.preemptible_bytes(tenant);
         self.process.pressure_without(preemptible_bytes) < MemoryPressure::Spill
     }
 
@@ -479,7 +478,7 @@ mod tests {
         assert!(can_reserve(890, &[("other", 50), ("other", 50), ("own", 30)]));
         assert!(!can_reserve(890, &[("other", 50), ("other", 50), ("own", 70)]));
         assert!(!can_reserve(890, &[("own", 100)]));
-        assert!(!can_reserve(890, &[("a", 15), ("b", 15), ("c", 15), ("d", 15)]));
+        assert!(can_reserve(890, &[("a", 15), ("b", 15), ("c", 15), ("d", 15)]));
         assert!(!can_reserve(960, &[("other", 300)]));
         assert!(!can_reserve(1010, &[("other", 300)]));
     }

@@ -98,18 +98,11 @@ impl MemoryConsumers {
         heaviest_tenant(&self.tenant_bytes.lock()) == Some(tenant)
     }
 
-    pub(crate) fn bytes_of(&self, tenant: Tenant) -> usize {
-        self.tenant_bytes.lock().get(&tenant).copied().unwrap_or(0)
-    }
-
-    /// Returns the memory that cancellations would take from others, before a tenant whose operations use `own_bytes` loses one.
-    pub(crate) fn preemptible_bytes(&self, own_bytes: usize) -> usize {
-        let protected_bytes = own_bytes.max(self.heavy_tenant_bytes());
-        self.tenant_bytes.lock().values().map(|bytes| bytes.saturating_sub(protected_bytes)).sum()
-    }
-
-    fn heavy_tenant_bytes(&self) -> usize {
-        self.bytes_max / HEAVY_TENANT_DIVISOR
+    /// Returns how much the operations of other tenants use beyond those of `tenant`. Cancellations free that first.
+    pub(crate) fn preemptible_bytes(&self, tenant: Tenant) -> usize {
+        let tenant_bytes = self.tenant_bytes.lock();
+        let own_bytes = tenant_bytes.get(&tenant).copied().unwrap_or(0);
+        tenant_bytes.values().map(|bytes| bytes.saturating_sub(own_bytes)).sum()
     }
 
     /// Cancels operations until the remaining ones fit. `growing` is the operation that has just
@@ -137,7 +130,7 @@ impl MemoryConsumers {
             process.pressure() >= MemoryPressure::Spill || process.bytes_to_cancel(largest) > 0
         });
 
-        let heavy_tenant_bytes = self.heavy_tenant_bytes();
+        let heavy_tenant_bytes = self.bytes_max / HEAVY_TENANT_DIVISOR;
         let growing = growing.filter(|growing| {
             growing.memory_bytes() >= Some(LARGE_OPERATION_BYTES)
                 || small_operation_bytes(&running, growing.tenant()) > heavy_tenant_bytes
