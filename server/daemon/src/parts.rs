@@ -190,7 +190,11 @@ pub(crate) fn keyring(stores: &Stores) -> Result<Keyring, FatalError> {
     })
 }
 
-pub(crate) fn workspace(settings: &Settings, stores: &Stores) -> Result<Workspace, FatalError> {
+pub(crate) fn workspace(
+    settings: &Settings,
+    stores: &Stores,
+    memory: Arc<MemoryBudget>,
+) -> Result<Workspace, FatalError> {
     let disk = match &stores.directory {
         None => DiskUse::NoDisk,
         Some(directory) => {
@@ -205,7 +209,11 @@ pub(crate) fn workspace(settings: &Settings, stores: &Stores) -> Result<Workspac
             DiskUse::Allowed(Arc::new(files))
         }
     };
-    Ok(Workspace { memory: Arc::new(memory_limit::budget(settings, release_free_pages)), disk })
+    Ok(Workspace { memory, disk })
+}
+
+pub(crate) fn memory(settings: &Settings) -> Arc<MemoryBudget> {
+    Arc::new(memory_limit::budget(settings, release_free_pages))
 }
 
 pub(crate) fn server_parts(

@@ -26,6 +26,7 @@ use quire_data_directory::{backup_repository, corruption, oplog_size};
 use quire_execution::FailPointStateMachine;
 use quire_http::console::ConsoleAccess;
 use quire_logging::{Logging, audit_file, startup_log, terminal};
+use quire_memory::MemoryBudget;
 use quire_peers::Keys;
 use quire_peers::key_file::KeyFile;
 use quire_process::exit::FatalError;
@@ -142,8 +143,16 @@ async fn run(
     // Open the data, and join the replica set.
     let tasks = Arc::new(TaskSupervisor::new(parameters.failpoints().clone()));
     let mut server_info = parts::server_info(&settings, emulated_version, listeners.port, started);
-    let (stores, replication) =
-        open_stores(&settings, &parameters, &server_info, &tasks, keys.as_ref(), tls.clone())?;
+    let memory = parts::memory(&settings);
+    let (stores, replication) = open_stores(
+        &settings,
+        &parameters,
+        &server_info,
+        &memory,
+        &tasks,
+        keys.as_ref(),
+        tls.clone(),
+    )?;
     // A single-node server is writable from the start, unless its data belongs to a replica set.
     server_info.read_only = replication.is_none() && !stores.group.replica().is_writable();
 
@@ -159,7 +168,7 @@ async fn run(
             single_node::set(&settings.single_node, &server_info, &stores, listeners.loopback())
         }
     };
-    let workspace = parts::workspace(&settings, &stores)?;
+    let workspace = parts::workspace(&settings, &stores, memory)?;
     let parts =
         parts::server_parts(&settings, parameters, &stores, host, server_info, set, workspace)?;
     let access = parts::access(&settings, keys.as_ref());
@@ -257,6 +266,7 @@ fn open_stores(
     settings: &Settings,
     parameters: &Parameters,
     server_info: &ServerInfo,
+    memory: &Arc<MemoryBudget>,
     tasks: &TaskSupervisor,
     keys: Option<&KeyFile>,
     tls: Option<Arc<TlsContext>>,
@@ -272,14 +282,13 @@ fn open_stores(
     };
 
     let storage = &settings.storage;
-    let reader_bytes = memory_limit::reader_bytes(settings);
     if let Some(backup) = &storage.queryable_backup {
-        return Ok((Stores::open_backup(storage, backup, reader_bytes, clock)?, None));
+        return Ok((Stores::open_backup(storage, backup, memory, clock)?, None));
     }
 
     let stores = Stores::open(
         storage,
-        Some(reader_bytes),
+        Some(memory),
         start_mode,
         clock,
         points.as_ref(),

@@ -7,13 +7,14 @@ import select
 import socket
 import struct
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
 from functools import reduce
 
 import bson
 import pytest
 from attacker import DATABASE, encode, read_reply
-from observers import LIMIT, MIB, TOLERATED_MIB, memory_mib, repeating, status_mib
+from observers import LIMIT, MIB, OVERLOADED, TOLERATED_MIB, memory_mib, repeating, status_mib
 from pymongo.database import Database
 from pymongo.errors import OperationFailure
 from test_connection_buffers import INCOMPLETE_REQUEST, connect
@@ -76,11 +77,11 @@ def leak_up_to(client: Client, target_mib: int) -> None:
     eventually(is_reached, "the leak")
 
 
-def endless_computation_of_2_mb() -> bytes:
+def endless_computation_of_2_mb(database: str = DATABASE) -> bytes:
     loops = reduce(lambda body, _: {"$reduce": {"input": "$$steps", "initialValue": 0, "in": body}}, range(4), {"$add": ["$$value", 1]})
     variables = {"large": {"$range": [0, {"$multiply": ["$n", 100]}]}, "steps": {"$range": [0, "$n"]}}
     projection = {"result": {"$let": {"vars": variables, "in": [loops, {"$size": "$$large"}]}}}
-    return encode({"aggregate": "items", "pipeline": [{"$project": projection}], "cursor": {}})
+    return encode({"aggregate": "items", "pipeline": [{"$project": projection}], "cursor": {}, "$db": database})
 
 
 def test_computations_below_the_threshold_for_cancellation_block_no_large_write(server: Server, client: Client) -> None:
@@ -117,6 +118,20 @@ def test_computations_below_the_threshold_for_cancellation_block_no_large_write(
             for _ in range(5):
                 client.bystander.large.insert_one({"text": "x" * 3_000_000})
                 client.bystander.items.insert_many({"text": "x" * 10_000} for _ in range(500))
+
+
+def test_small_computations_in_many_databases_block_no_large_write(server: Server, client: Client) -> None:
+    databases = [f"hostile{number}" for number in range(16)]
+    for database in databases:
+        client[database].items.insert_one({"n": 1000})
+
+    with ExitStack() as held:
+        for database in databases * 2:
+            connect(server, held).sendall(endless_computation_of_2_mb(database))
+        eventually(lambda: client.admin.command("serverStatus")["isolation"]["operationMemoryBytes"] > 100 * MIB, "the computations")
+
+        leak_up_to(client, 446)
+        client.bystander.large.insert_one({"text": "x" * 3_000_000})
 
 
 @pytest.mark.parametrize(
@@ -171,3 +186,29 @@ def test_burst_of_compressed_messages_stays_within_the_limit(server: Server, cli
             connection.sendall(message)
         assert select.select(connections, [], [], 60)[0]
     assert memory_mib(server) <= 512 * 1.05
+
+
+def read_large_documents(server: Server, client: Client, leak_mib: int) -> None:
+    """Reads an incompressible document of 15 MB in each of four databases, on many connections with compression."""
+    for number in range(4):
+        client[f"reader{number}"].items.insert_one({"_id": 1, "data": os.urandom(15_000_000)})
+    client.admin.command("fsync")
+    leak_up_to(client, leak_mib)
+
+    def read(number: int) -> None:
+        try:
+            assert len(reader[f"reader{number % 4}"].items.find_one({"_id": 1})["data"]) == 15_000_000
+        except OperationFailure as error:
+            assert error.code == OVERLOADED
+
+    with server.client(retryReads=False, compressors="zlib") as reader, ThreadPoolExecutor(100) as threads:
+        list(threads.map(read, range(400)))
+
+
+def test_compression_of_large_replies_causes_no_eviction(server: Server, client: Client) -> None:
+    read_large_documents(server, client, leak_mib=0)
+    assert evictions(server) == 0
+
+
+def test_compression_of_large_replies_stays_within_the_limit(server: Server, client: Client) -> None:
+    read_large_documents(server, client, leak_mib=380)

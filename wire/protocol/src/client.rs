@@ -148,7 +148,8 @@ impl ClientReply {
     pub fn decode(message: Vec<u8>, limits: DecodeLimits) -> Result<ClientReply, ReplyDecodeError> {
         let outer = parse_header(&message, limits)?;
         let (message, compressor) = if outer.op_code == OpCode::Compressed.number() {
-            let (inner, compression) = compressed::decompress_message(&message, outer, limits)?;
+            let (inner, compression) =
+                compressed::decompress_message(&message, outer, limits, Vec::new())?;
             (inner, Some(compression.compressor))
         } else {
             (message, None)

@@ -33,11 +33,18 @@ pub fn uncompressed_size(message: &[u8]) -> usize {
     plain.and_then(|bytes| usize::try_from(bytes).ok()).unwrap_or(message.len())
 }
 
-/// Decompresses an OP_COMPRESSED message and returns the inner message with a reconstructed header.
+/// Returns the capacity of the buffer for `plain_bytes` of decompressed content. It has one extra byte, to detect
+/// data that expands to more than its declared size.
+pub fn decompression_buffer_bytes(plain_bytes: usize) -> usize {
+    plain_bytes.saturating_add(HEADER_BYTES + 1)
+}
+
+/// Decompresses an OP_COMPRESSED message into `out`, and returns the inner message with a reconstructed header.
 pub(crate) fn decompress_message(
     message: &[u8],
     outer: Header,
     limits: DecodeLimits,
+    mut out: Vec<u8>,
 ) -> Result<(Vec<u8>, Compression), Violation> {
     let truncated = Violation::Truncated("OP_COMPRESSED");
     let (Some(op_code), Some(claimed), Some(&id), Some(payload)) = (
@@ -63,9 +70,8 @@ pub(crate) fn decompress_message(
         return Err(broken);
     }
     let inner = Header { message_bytes: HEADER_BYTES + length, op_code, ..outer };
-    // Reserve one extra byte, to detect compressed data that expands to more than its declared
-    // size.
-    let mut out = Vec::with_capacity(inner.message_bytes + 1);
+    out.clear();
+    out.reserve_exact(decompression_buffer_bytes(length));
     inner.write(&mut out);
     compressor.decompress(payload, &mut out, length).ok_or(broken)?;
     Ok((out, Compression { compressor, plain_bytes: length, compressed_bytes: payload.len() }))

@@ -20,9 +20,19 @@ use std::ops::Range;
 
 /// Decodes one complete message, as returned by [`crate::FrameBuffer`].
 pub fn decode(message: Vec<u8>, limits: DecodeLimits) -> Result<Request, Rejected> {
+    decode_with_buffer(message, limits, Vec::new())
+}
+
+/// Like [`decode`], but decompresses into `buffer`, which grows if it is too small.
+pub fn decode_with_buffer(
+    message: Vec<u8>,
+    limits: DecodeLimits,
+    buffer: Vec<u8>,
+) -> Result<Request, Rejected> {
     let header = checked_header(&message, limits)?;
     if header.op_code == OpCode::Compressed.number() {
-        let (message, compression) = compressed::decompress_message(&message, header, limits)?;
+        let (message, compression) =
+            compressed::decompress_message(&message, header, limits, buffer)?;
         let header = checked_header(&message, limits)?;
         decode_plain(message, header, Some(compression), limits)
     } else {

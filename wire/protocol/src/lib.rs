@@ -29,9 +29,9 @@ mod tls_detection;
 mod violation;
 
 pub use client::{ClientReply, MsgRequest, QueryRequest, ReplyDecodeError, compress};
-pub use compressed::{Compression, uncompressed_size};
+pub use compressed::{Compression, decompression_buffer_bytes, uncompressed_size};
 pub use compressor::{Compressor, Compressors};
-pub use decode::decode;
+pub use decode::{decode, decode_with_buffer};
 pub use frame::{FrameBuffer, FrameProgress, progress};
 pub use header::{HEADER_BYTES, Header, MESSAGE_BYTES_MAX, OpCode};
 pub use limits::DecodeLimits;

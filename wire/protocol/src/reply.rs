@@ -60,6 +60,11 @@ impl ReplyTo {
         self.compressor.is_some()
     }
 
+    #[must_use]
+    pub fn without_compression(self) -> ReplyTo {
+        ReplyTo { compressor: None, ..self }
+    }
+
     /// Returns the `ReplyTo` for the next reply of an exhaust stream, given the previous reply's
     /// id.
     #[must_use]

@@ -5,7 +5,9 @@
 
 mod pre_auth;
 
-use crate::intake::{FEW_REQUESTS, Intake, SHORT_BYTES, URGENT_BYTES, work_bytes};
+use crate::intake::{
+    FEW_REQUESTS, Intake, SHORT_BYTES, UNCHECKED_PLAIN_BYTES, URGENT_BYTES, work_bytes,
+};
 use crate::listener::Undecided;
 use crate::reply_pace::{self, ReplyPace};
 use crate::script_threads::ScriptThreads;
@@ -26,6 +28,7 @@ use quire_request::command::Admission;
 use quire_request::ingress::QueuedConnection;
 use quire_request::redaction::has_secrets;
 use quire_request::reply::FinishedReply;
+use quire_request::reply_memory::ReplyMemory;
 use quire_sasl::Zeroize;
 use quire_security::access_control::{abandon_conversation, pre_auth_limits, tenant_of};
 use quire_server_state::Server;
@@ -350,11 +353,11 @@ impl<S: Socket> ServedConnection<S> {
         }
 
         let tenant = self.client.last_tenant();
-        let decoded = if expands {
+        let decoded = if expands && plain_bytes > UNCHECKED_PLAIN_BYTES {
             let decompressing = self.intake.decompress(tenant, message, plain_bytes, limits);
             Box::pin(decompressing).await.map_err(|_| CloseReason::HungUp)?
         } else {
-            run_codec(tenant, bytes, || decode(message, limits)).await
+            run_codec(tenant, bytes.max(plain_bytes), || decode(message, limits)).await
         };
         self.traffic.received(bytes, decoded.as_ref().ok().and_then(Request::compression));
         let Ok(request) = decoded else { return Ok(decoded) };
@@ -614,10 +617,15 @@ impl<S: Socket> ServedConnection<S> {
             self.intake.hold_short_reply(body_bytes);
         }
 
+        let compression_memory = self.reserve_for_compression(reply_to, body_bytes);
+        let (reply_to, bytes_to_compress) = match compression_memory {
+            Some(_) => (reply_to, body_bytes),
+            None => (reply_to.without_compression(), 0),
+        };
         let tenant = self.client.last_tenant();
-        let bytes_to_compress = if reply_to.is_compressed() { body_bytes } else { 0 };
         let encode = || self.write(reply_to, id, answer.body, answer.more);
         let separate_body = run_codec(tenant, bytes_to_compress, encode).await;
+        drop(compression_memory);
 
         let kept =
             apply_bytes_fail_point(self.ends(), TrafficDirection::Out, self.out.len(), request)
@@ -632,6 +640,15 @@ impl<S: Socket> ServedConnection<S> {
             tokio::task::yield_now().await;
         }
         self.send(separate_body.as_ref().map_or(&[], DocBuf::as_bytes)).await
+    }
+
+    /// Reserves memory for the output of the compressor, whose buffer can grow to twice its input. Returns `None` if
+    /// the reply is to be sent without compression, which the protocol always allows.
+    fn reserve_for_compression(&self, reply_to: ReplyTo, body_bytes: usize) -> Option<ReplyMemory> {
+        let mut memory = ReplyMemory::default();
+        let budget = &self.server.workspace().memory;
+        let reserve = || memory.allows_with_headroom(2 * body_bytes, budget);
+        (reply_to.is_compressed() && self.client.last_tenant().enter(reserve)).then_some(memory)
     }
 
     /// Returns whether to run this worker's other ready requests before sending the reply. A reply
@@ -703,28 +720,30 @@ impl<S: Socket> ServedConnection<S> {
         more_to_come: bool,
     ) -> Option<DocBuf> {
         let open = OpenReply::begin(&mut self.out, reply_to, id, more_to_come);
-        let body = document.as_bytes();
-        let follows = body.len() > BODY_BYTES_COPIED_MAX
+        let body_bytes = document.as_bytes().len();
+        let follows = body_bytes > BODY_BYTES_COPIED_MAX
             && open.is_body_verbatim()
             && !self.server.failpoints().quire_client_bytes.is_on();
-        let finished = match follows {
-            true => open
-                .finish_with_external_body(&mut self.out, body.len(), MESSAGE_BYTES_MAX)
-                .map(|()| None),
-            false => {
-                self.out.extend_from_slice(body);
-                open.finish(&mut self.out, MESSAGE_BYTES_MAX)
-            }
+        let mut separate_body = None;
+        let finished = if follows {
+            let finished =
+                open.finish_with_external_body(&mut self.out, body_bytes, MESSAGE_BYTES_MAX);
+            separate_body = finished.is_ok().then_some(document);
+            finished.map(|()| None)
+        } else {
+            self.out.extend_from_slice(document.as_bytes());
+            drop(document);
+            open.finish(&mut self.out, MESSAGE_BYTES_MAX)
         };
-        let is_separate = follows && finished.is_ok();
+
         match finished.or_else(|too_large| self.write_too_large(reply_to, id, &too_large)) {
             Ok(compression) => {
-                let bytes = self.out.len().saturating_add(if is_separate { body.len() } else { 0 });
-                self.traffic.wrote(bytes, compression);
+                let separate_bytes = if separate_body.is_some() { body_bytes } else { 0 };
+                self.traffic.wrote(self.out.len().saturating_add(separate_bytes), compression);
             }
             Err(_) => self.out.clear(),
         }
-        is_separate.then_some(document)
+        separate_body
     }
 
     /// Writes an error in place of a reply that exceeds the maximum message size.

@@ -6,7 +6,9 @@
 //! still gets no memory is discarded and rejected.
 
 use quire_memory::{MemoryBudget, MemoryCharge, MemoryExhausted, MemoryUser, Overdraft, Tenant};
-use quire_protocol::{DecodeLimits, Rejected, Request, decode};
+use quire_protocol::{
+    DecodeLimits, Rejected, Request, decode_with_buffer, decompression_buffer_bytes,
+};
 use quire_threads::large_messages::run_codec;
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,6 +17,9 @@ use tokio::time::Instant;
 
 /// Messages up to this size are received without a reservation.
 pub(crate) const SHORT_BYTES: usize = 16 << 10;
+
+/// Smaller messages are decompressed without checking the free memory. Each thread decodes one at a time.
+pub(crate) const UNCHECKED_PLAIN_BYTES: usize = 512 << 10;
 
 /// While fewer requests are running, short ones also run without a reservation.
 pub(crate) const FEW_REQUESTS: u64 = 256;
@@ -101,8 +106,8 @@ impl Intake {
         let started = Instant::now();
         while started.elapsed() < WAIT_MAX {
             let attempt = || {
-                let _pending = process.try_announce(plain_bytes)?;
-                Some(decode(std::mem::take(&mut message), limits))
+                let buffer = process.try_allocate(decompression_buffer_bytes(plain_bytes))?;
+                Some(decode_with_buffer(std::mem::take(&mut message), limits, buffer))
             };
             if let Some(decoded) = run_codec(tenant, plain_bytes, attempt).await {
                 return Ok(decoded);

@@ -10,6 +10,7 @@ use quire_config::{QueryableBackupSettings, Storage};
 use quire_documents::Documents;
 use quire_engine::{Engine, RocksEngine, RocksOptions};
 use quire_log::LogStore;
+use quire_memory::MemoryBudget;
 use quire_process::exit::FatalError;
 use quire_threads::disk_waits::DiskWaits;
 use std::fs;
@@ -23,7 +24,7 @@ const DEFAULT_CACHE_BYTES: u64 = 512 << 20;
 pub(crate) fn open(
     storage: &Storage,
     settings: &QueryableBackupSettings,
-    reader_bytes: usize,
+    memory: &Arc<MemoryBudget>,
     log: &dyn LogStore,
 ) -> Result<(DataDirectory, Arc<dyn Engine>), FatalError> {
     let target = settings.time.as_deref().map_or(Ok(RestoreTarget::Latest), str::parse);
@@ -33,7 +34,7 @@ pub(crate) fn open(
     let repository = backup_repository::open(&settings.location, false)?;
     let directory = acquire_directory(&storage.db_path)?;
     let opened =
-        tokio::task::block_in_place(|| open_engine(storage, repository, target, reader_bytes, log));
+        tokio::task::block_in_place(|| open_engine(storage, repository, target, memory, log));
     let url = &settings.location.url;
     let failed = |why| FatalError::new(UNCAUGHT, format!("cannot open the backup at {url}: {why}"));
     Ok((directory, opened.map_err(failed)?))
@@ -61,14 +62,15 @@ fn open_engine(
     storage: &Storage,
     repository: Repository,
     target: RestoreTarget,
-    reader_bytes: usize,
+    memory: &Arc<MemoryBudget>,
     log: &dyn LogStore,
 ) -> BackupResult<Arc<dyn Engine>> {
     let cache_bytes = storage.cache_bytes.unwrap_or(DEFAULT_CACHE_BYTES) / 2;
     let path = storage.db_path.join(QUERYABLE_BACKUP);
     let options = data_store::options(Some(&path), Some(cache_bytes))?;
+    let reader_bytes = memory.process.reader_bytes_max();
     let changes = Arc::new(RocksEngine::open(RocksOptions { reader_bytes, ..options })?);
-    let scheduler = Arc::new(DiskWaits::new(None).with_memory(reader_bytes).with_bucket(true));
+    let scheduler = Arc::new(DiskWaits::new(None).with_memory(memory.clone()).with_bucket(true));
     let cache_bytes = usize::try_from(cache_bytes).unwrap_or(usize::MAX);
     let backup = QueryableBackup::open(repository, target, changes, scheduler, cache_bytes)?;
     let documents = Documents::open(backup.engine.clone()).map_err(BackupError::local)?;

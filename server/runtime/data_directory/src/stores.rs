@@ -19,6 +19,7 @@ use quire_log::{
     DiskFiles, FatalKind, LogError, LogIndex, LogStore, SEGMENT_BYTES, SegmentFiles, SegmentLog,
     StateMachine, VOLATILE_SEGMENT_BYTES, VolatileFiles,
 };
+use quire_memory::MemoryBudget;
 use quire_process::exit::FatalError;
 use quire_process::random;
 use quire_tasks::TaskSupervisor;
@@ -35,10 +36,10 @@ pub struct Stores {
 impl Stores {
     /// Opens the stores and replays unapplied log entries. `start` creates the Raft replica, either
     /// single-node or as a replica set member. Fail points are passed only if test commands are
-    /// enabled. `reader_bytes` overrides [`quire_engine::RocksOptions::reader_bytes`].
+    /// enabled. `memory` limits the reads in progress.
     pub fn open(
         storage: &Storage,
-        reader_bytes: Option<usize>,
+        memory: Option<&Arc<MemoryBudget>>,
         start_mode: StartMode,
         clock: Arc<dyn Clock>,
         points: Option<&Arc<FailPoints>>,
@@ -59,11 +60,12 @@ impl Stores {
 
         let mut options = data_store::options(path, storage.cache_bytes)
             .map_err(|error| startup_error(UNCAUGHT, &error.to_string()))?;
-        options.reader_bytes = reader_bytes.unwrap_or(options.reader_bytes);
+        let mut disk_waits = DiskWaits::new(points).with_bucket(storage.bucket.is_some());
+        if let Some(memory) = memory {
+            options.reader_bytes = memory.process.reader_bytes_max();
+            disk_waits = disk_waits.with_memory(memory.clone());
+        }
         if path.is_some() {
-            let disk_waits = DiskWaits::new(points)
-                .with_memory(options.reader_bytes)
-                .with_bucket(storage.bucket.is_some());
             options.disk_scheduler = Some(Arc::new(disk_waits));
         }
 
@@ -81,12 +83,11 @@ impl Stores {
     pub fn open_backup(
         storage: &Storage,
         backup: &QueryableBackupSettings,
-        reader_bytes: usize,
+        memory: &Arc<MemoryBudget>,
         clock: Arc<dyn Clock>,
     ) -> Result<Stores, FatalError> {
         let log = open_log(None, StartMode::Standalone, LogIndex::ZERO, None)?;
-        let (directory, data) =
-            queryable_backup::open(storage, backup, reader_bytes, log.as_ref())?;
+        let (directory, data) = queryable_backup::open(storage, backup, memory, log.as_ref())?;
         let group = start_group(open_documents(data)?, log, clock, |log, machine| {
             let options = ReplicaOptions { node: new_node_id(), ..ReplicaOptions::default() };
             Replica::join(log, machine, options, ReplicaContext::default())

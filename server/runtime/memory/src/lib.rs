@@ -23,7 +23,7 @@ pub use budget::{MemoryBudget, MemoryCharge, MemoryExhausted, MemoryShare, Memor
 pub use consumers::{MemoryConsumer, MemoryConsumers};
 pub use fair_quota::{FairQuota, QuotaClaim};
 pub use fair_semaphore::{FairPermit, FairSemaphore, PendingPermit, PermitDuration};
-pub use process::{ChildMemory, MemoryPressure, MemoryProbe, PendingAllocation, ProcessMemory};
+pub use process::{ChildMemory, MemoryPressure, MemoryProbe, ProcessMemory};
 pub use quire_allocator::{
     ExternalMemory, FragmentationScan, MemoryAccount, ScanScope, unattributed,
 };

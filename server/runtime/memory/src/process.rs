@@ -3,6 +3,7 @@
 use crate::budget::MemoryBudget;
 use quire_allocator::{ExternalMemory, MemoryAccount};
 use std::fmt;
+use std::hint::black_box;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -17,6 +18,8 @@ const SCARCE_BYTES: usize = 1 << 30;
 
 /// The caches keep one part in this many, without which reads would almost stop.
 const CACHE_PARTS: usize = 4;
+
+const READER_DIVISOR: usize = 8;
 
 /// The operating system and the allocator.
 pub trait MemoryProbe: fmt::Debug + Send + Sync {
@@ -44,7 +47,7 @@ pub struct ProcessMemory {
     probe: Option<Box<dyn MemoryProbe>>,
     resident_bytes: AtomicUsize,
     child_bytes: AtomicUsize,
-    /// The sum of all [`PendingAllocation`]s.
+    /// The buffers that [`ProcessMemory::try_allocate`] has yet to make resident.
     pending_bytes: AtomicUsize,
 }
 
@@ -125,19 +128,33 @@ impl ProcessMemory {
         self.used_bytes().saturating_add(bytes) <= self.limit_bytes
     }
 
-    /// Announces an allocation that cannot be cancelled. Fails unless the process has room for it and for all other
-    /// pending ones. Keep the result until the memory has been written, which makes it resident.
-    pub fn try_announce(&self, bytes: usize) -> Option<PendingAllocation<'_>> {
-        let pending = PendingAllocation { process: self, bytes };
+    /// Allocates a buffer and makes it resident, so that all later decisions see it. Fails unless the process has room
+    /// for it, and for those that other threads are allocating in this way.
+    pub fn try_allocate(&self, bytes: usize) -> Option<Vec<u8>> {
         let needed_bytes = self.pending_bytes.fetch_add(bytes, Ordering::SeqCst) + bytes;
 
         // Measure second, so that an allocation which has just ended is not missed by both counts.
         self.measure(|process| !process.has_room(needed_bytes));
-        self.has_room(needed_bytes).then_some(pending)
+
+        // The kernel would map zeroed pages only when they are written.
+        let buffer = self.has_room(needed_bytes).then(|| black_box(vec![u8::MAX; bytes]));
+        self.measure(|_| false);
+        self.pending_bytes.fetch_sub(bytes, Ordering::SeqCst);
+        buffer
     }
 
     pub(crate) fn free_bytes(&self) -> usize {
         self.limit_bytes.saturating_sub(self.used_bytes())
+    }
+
+    /// Returns the memory that reads may pin in the storage engine, beyond its cache.
+    pub fn reader_bytes_max(&self) -> usize {
+        self.limit_bytes / READER_DIVISOR
+    }
+
+    /// Like [`ProcessMemory::reader_bytes_max`], but leaves room to copy each value that is read.
+    pub fn reader_bytes_available(&self) -> usize {
+        self.reader_bytes_max().min(self.free_bytes() / 2)
     }
 
     /// Returns whether a few operations could exhaust the remaining memory between two checks.
@@ -155,19 +172,6 @@ impl ProcessMemory {
 
     fn part(&self, percent: usize) -> usize {
         self.limit_bytes / 100 * percent
-    }
-}
-
-/// Memory that is about to become resident. See [`ProcessMemory::try_announce`].
-#[derive(Debug)]
-pub struct PendingAllocation<'a> {
-    process: &'a ProcessMemory,
-    bytes: usize,
-}
-
-impl Drop for PendingAllocation<'_> {
-    fn drop(&mut self) {
-        self.process.pending_bytes.fetch_sub(self.bytes, Ordering::SeqCst);
     }
 }
 
@@ -235,16 +239,19 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn pending_allocations_share_the_free_memory() {
+    fn concurrent_buffers_share_the_free_memory() {
         // The process has not been measured yet, and its free pages must not count.
         let process = ProcessMemory::new(1000, Box::new(FakeProbe { live: 700, free: 250.into() }));
-        assert!(process.try_announce(301).is_none());
+        assert!(process.try_allocate(301).is_none() && process.try_allocate(300).is_some());
 
-        let first = process.try_announce(200).unwrap();
-        assert!(process.try_announce(101).is_none() && process.try_announce(100).is_some());
+        process.pending_bytes.fetch_add(200, Ordering::SeqCst);
+        assert!(process.try_allocate(101).is_none() && process.try_allocate(100).is_some());
+    }
 
-        drop(first);
-        assert!(process.try_announce(300).is_some());
+    #[test]
+    fn readers_get_less_near_the_limit() {
+        let available = |used| measured(800, used, 0).reader_bytes_available();
+        assert_eq!([0, 600, 700, 900].map(available), [100, 100, 50, 0]);
     }
 
     #[test]

@@ -28,12 +28,6 @@ pub fn cache_bytes(settings: &Settings) -> Option<u64> {
     settings.storage.cache_bytes.or((share < DEFAULT_CACHE_BYTES).then_some(share))
 }
 
-/// Returns the memory that reads may pin in the storage engine, beyond its cache.
-pub fn reader_bytes(settings: &Settings) -> usize {
-    const READER_DIVISOR: u64 = 8;
-    usize::try_from(limit_bytes(settings) / READER_DIVISOR).unwrap_or(usize::MAX)
-}
-
 /// Returns how many connections fit the limit. Each can hold a short message and its TLS buffers without a reservation.
 pub fn connections_max(settings: &Settings) -> u64 {
     const LIMIT_BYTES_PER_CONNECTION: u64 = 96 << 10;

@@ -9,7 +9,7 @@ use crate::worker_admission::hand_off_worker;
 use quire_engine::{DiskScheduler, ValueBound};
 use quire_errors::CommandError;
 use quire_failpoints::{DiskFault, DiskTarget, FailPoints};
-use quire_memory::{FairSemaphore, PermitDuration, Tenant};
+use quire_memory::{FairSemaphore, MemoryBudget, PermitDuration, Tenant};
 use quire_query::abort::{abort_if_interrupted, try_abort};
 use std::sync::Arc;
 use std::thread::sleep;
@@ -44,7 +44,7 @@ impl DiskWaits {
         DiskWaits {
             thread_slots: FairSemaphore::new(WAITING_MAX, PermitDuration::Unbounded),
             helper_slots: FairSemaphore::new(HELPERS_MAX, PermitDuration::Unbounded),
-            large_reads: LargeReads::new(usize::MAX),
+            large_reads: LargeReads::new(|| usize::MAX),
             has_bucket: false,
             points: points.cloned(),
         }
@@ -52,8 +52,9 @@ impl DiskWaits {
 
     /// Limits the memory that reads in progress hold beyond the cache.
     #[must_use]
-    pub fn with_memory(self, bytes: usize) -> DiskWaits {
-        DiskWaits { large_reads: LargeReads::new(bytes), ..self }
+    pub fn with_memory(self, memory: Arc<MemoryBudget>) -> DiskWaits {
+        let large_reads = LargeReads::new(move || memory.process.reader_bytes_available());
+        DiskWaits { large_reads, ..self }
     }
 
     /// Reads from a bucket can hang for seconds, so they must never block a worker.
@@ -142,14 +143,18 @@ impl DiskScheduler for DiskWaits {
 
 #[cfg(test)]
 mod tests {
-    use super::DiskWaits;
+    use super::{DiskWaits, LargeReads};
     use quire_engine::{DiskScheduler, ValueBound};
     use quire_memory::{MemoryAccount, Tenant};
     use quire_query::abort::catch_abort;
 
+    fn with_reads_of_64_bytes() -> DiskWaits {
+        DiskWaits { large_reads: LargeReads::new(|| 64), ..DiskWaits::new(None) }
+    }
+
     #[test]
     fn helpers_share_the_memory_limit_with_their_reader() {
-        let waits = DiskWaits::new(None).with_memory(64);
+        let waits = with_reads_of_64_bytes();
         waits.wait(ValueBound(4), &mut || {
             let helpers = std::iter::from_fn(|| waits.reserve_helper(ValueBound(4), 1));
             assert_eq!(Vec::from_iter(helpers).len(), 14);
@@ -182,7 +187,7 @@ mod tests {
 
     #[test]
     fn large_read_beyond_the_share_of_threads_does_not_queue() {
-        let waits = DiskWaits::new(None).with_memory(64);
+        let waits = with_reads_of_64_bytes();
         let tenant = Tenant::current();
         let _held = Vec::from_iter(std::iter::from_fn(|| waits.thread_slots.try_acquire(tenant)));
         let read = || {

@@ -40,7 +40,8 @@ pub(crate) fn release_retained_read() {
 }
 
 pub(crate) struct LargeReads {
-    bytes_max: usize,
+    /// Returns the current limit.
+    bytes_max: Box<dyn Fn() -> usize + Send + Sync>,
     by_size: Mutex<SizeClasses>,
     read_ended: Condvar,
     spare: FairSemaphore,
@@ -115,9 +116,9 @@ pub(crate) struct AdmittedRead {
 }
 
 impl LargeReads {
-    pub(crate) fn new(bytes_max: usize) -> Arc<LargeReads> {
+    pub(crate) fn new(bytes_max: impl Fn() -> usize + Send + Sync + 'static) -> Arc<LargeReads> {
         Arc::new(LargeReads {
-            bytes_max,
+            bytes_max: Box::new(bytes_max),
             by_size: Mutex::default(),
             read_ended: Condvar::new(),
             spare: FairSemaphore::new(1, PermitDuration::TimeSlice),
@@ -200,7 +201,7 @@ impl LargeReads {
 
         let total: usize = by_size.iter().map(|(size, class)| size * class.running.len()).sum();
         let class = by_size.entry(size).or_default();
-        if !class.running.is_empty() && total + 2 * size > self.bytes_max {
+        if !class.running.is_empty() && total + 2 * size > (self.bytes_max)() {
             return None;
         }
 
@@ -258,7 +259,7 @@ mod tests {
 
     /// Queues one read for each of the databases, and returns their positions in the order in which they start.
     fn start_order(databases: &[&str]) -> Vec<usize> {
-        let reads = LargeReads::new(16);
+        let reads = LargeReads::new(|| 16);
         let order = Mutex::new(Vec::new());
         let queued = Barrier::new(2);
         let read = |position: usize| {
@@ -293,7 +294,7 @@ mod tests {
 
     #[test]
     fn retained_admission_lasts_until_it_is_released() {
-        let reads = LargeReads::new(16);
+        let reads = LargeReads::new(|| 16);
         let admit = || reads.try_admit(Tenant::ANONYMOUS, 16);
 
         let started = Instant::now();
@@ -306,7 +307,7 @@ mod tests {
 
     #[test]
     fn retained_admission_expires() {
-        let reads = LargeReads::new(16);
+        let reads = LargeReads::new(|| 16);
         reads.try_admit(Tenant::ANONYMOUS, 16).unwrap().retain();
         let _next = reads.admit(Tenant::ANONYMOUS, 16, || ());
 
@@ -317,7 +318,7 @@ mod tests {
     #[test]
     fn only_one_read_of_another_tenant_exceeds_the_limit() {
         let [hostile, other, third] = ["a", "b", "c"].map(Tenant::of_database);
-        let reads = LargeReads::new(16);
+        let reads = LargeReads::new(|| 16);
         let _running = reads.try_admit(hostile, 16).unwrap();
         assert!(reads.try_spare(hostile, 16).is_none());
         record_long_read(&reads, hostile);
@@ -352,7 +353,7 @@ mod tests {
     #[test]
     fn queued_read_takes_the_spare_one_when_it_is_free() {
         let [hostile, other] = ["a", "b"].map(Tenant::of_database);
-        let reads = LargeReads::new(16);
+        let reads = LargeReads::new(|| 16);
         let _running = reads.try_admit(hostile, 16).unwrap();
         record_long_read(&reads, hostile);
 
@@ -368,7 +369,7 @@ mod tests {
 
     #[test]
     fn small_reads_do_not_starve_a_large_one() {
-        let reads = LargeReads::new(64);
+        let reads = LargeReads::new(|| 64);
         let small = Vec::from_iter(std::iter::from_fn(|| reads.try_admit(Tenant::ANONYMOUS, 4)));
         assert_eq!(small.len(), 15);
         assert!(reads.try_admit(Tenant::ANONYMOUS, 16).is_some());
@@ -376,7 +377,7 @@ mod tests {
 
     #[test]
     fn aborted_reads_leave_the_queue() {
-        let reads = LargeReads::new(16);
+        let reads = LargeReads::new(|| 16);
         let running = reads.try_admit(Tenant::ANONYMOUS, 16).unwrap();
 
         // The second read waits behind the first, and its abort ends both.
