@@ -6,6 +6,7 @@ import os
 import select
 import socket
 import struct
+import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
@@ -29,6 +30,7 @@ from harness.wire import op_compressed
 pytestmark = pytest.mark.tier3
 
 RESERVATIONS_CUT_MIB = 512 * 0.85
+OVERDRAFT_GRACE_SECONDS = 5
 
 
 @pytest.fixture
@@ -164,15 +166,19 @@ def test_large_buffers_count_as_retained_memory(server: Server, client: Client, 
         eventually(is_evicted_under_pressure, "an eviction")
 
 
-def test_shortage_evicts_messages_with_an_overdraft(server: Server, client: Client) -> None:
+def test_shortage_evicts_only_old_messages_with_an_overdraft(server: Server, client: Client) -> None:
     """The two messages are the only memory that an eviction can free."""
+    leak_up_to(client, 330)
+    started = time.monotonic()
+
     with ExitStack() as held:
         for database in ["first", "second"]:
             connect(server, held).sendall(waiting_message_of_48_mb(client, database))
-            eventually(lambda: list(client.admin.aggregate([{"$currentOp": {}}, {"$match": {"ns": f"{database}.$cmd"}}])), "the message")
+            eventually(lambda: client.admin.command("currentOp", ns=f"{database}.$cmd")["inprog"], "the message")
 
         leak_up_to(client, 425)
         eventually(lambda: evictions(server) > 0, "an eviction")
+    assert time.monotonic() - started > OVERDRAFT_GRACE_SECONDS
 
 
 def test_burst_of_compressed_messages_stays_within_the_limit(server: Server, client: Client) -> None:

@@ -12,7 +12,7 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// How often a connection checks for a disconnect while it does not read its socket.
 pub const HANG_UP_POLL: Duration = Duration::from_millis(500);
@@ -62,7 +62,7 @@ pub struct Client {
     /// Whether the client identified itself as another server (`internalClient`).
     internal: AtomicBool,
     member_link: AtomicBool,
-    overdraft: AtomicBool,
+    overdrawn_since: Mutex<Option<Instant>>,
     /// Whether the client has performed a write on this member.
     wrote: AtomicBool,
     /// Outcome of the client's last command, stored only when emulating a MongoDB version that has
@@ -93,7 +93,7 @@ impl Client {
             declared: Default::default(),
             internal: AtomicBool::new(false),
             member_link: AtomicBool::new(false),
-            overdraft: AtomicBool::new(false),
+            overdrawn_since: Mutex::default(),
             wrote: AtomicBool::new(false),
             outcome: Mutex::default(),
         }
@@ -279,12 +279,13 @@ impl Client {
     }
 
     pub fn note_overdraft(&self, has_overdraft: bool) {
-        self.overdraft.store(has_overdraft, Ordering::Relaxed);
+        let mut since = self.overdrawn_since.lock();
+        *since = has_overdraft.then(|| since.unwrap_or_else(Instant::now));
     }
 
-    /// Returns whether the current message may exceed its tenant's share of memory.
-    pub fn has_overdraft(&self) -> bool {
-        self.overdraft.load(Ordering::Relaxed)
+    /// Returns for how long the current message has been allowed to exceed its tenant's share of memory, if it is.
+    pub fn overdraft_age(&self) -> Option<Duration> {
+        self.overdrawn_since.lock().map(|since| since.elapsed())
     }
 
     pub fn note_written(&self) {

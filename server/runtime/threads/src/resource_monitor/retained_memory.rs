@@ -19,13 +19,17 @@ use quire_server_state::Server;
 use quire_tasks::Next;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// The memory limit divided by this may be retained without a reservation, for shared caches and errors of estimates.
 const TOLERANCE_DIVISOR: usize = 8;
 
 /// The default share of requests. A smaller one leaves more room for caches, so it does not lower the threshold.
 const SHARE_MIN_DIVISOR: usize = 4;
+
+/// A message with an overdraft counts in a shortage only after this time, for which other messages can wait.
+/// A bulk load would otherwise cause the eviction of its own database.
+const OVERDRAFT_GRACE: Duration = Duration::from_secs(5);
 
 pub(super) struct RetainedMemoryLimit {
     server: Arc<Server>,
@@ -58,7 +62,7 @@ impl RetainedMemoryLimit {
         // A suspended tenant has nothing more to give up.
         let operations = self.server.operations();
         let mut candidates = operations.retained.measure();
-        add_connections(&mut candidates, &self.server, |_| true);
+        add_connections(&mut candidates, &self.server, OVERDRAFT_GRACE);
         add_databases(&mut candidates, self.server.search().retained_bytes_by_database());
         candidates.retain(|tenant, _| !operations.suspensions.for_memory.contains(*tenant));
 
@@ -96,7 +100,7 @@ fn current_victims(server: &Server) -> BTreeSet<Tenant> {
     }
 
     // A message with an overdraft may exceed its tenant's share.
-    add_connections(&mut retained, server, |client| !client.has_overdraft());
+    add_connections(&mut retained, server, Duration::MAX);
 
     // The primary limits the catalog, but cannot know how fragmented it is on other members.
     let catalog = server.groups().replicated().documents.catalog();
@@ -106,14 +110,16 @@ fn current_victims(server: &Server) -> BTreeSet<Tenant> {
     select_victims(&retained, budget, budget.process.limit_bytes())
 }
 
+/// Adds the memory of the connections, except for those with an overdraft that is younger than `overdraft_grace`.
 fn add_connections(
     retained: &mut BTreeMap<Tenant, usize>,
     server: &Server,
-    counts: impl Fn(&Client) -> bool,
+    overdraft_grace: Duration,
 ) {
     for client in server.host().clients() {
         let bytes = client.memory.footprint_bytes();
-        if bytes > 0 && !client.is_member_link() && counts(&client) {
+        let is_exempt = || client.overdraft_age().is_some_and(|age| age < overdraft_grace);
+        if bytes > 0 && !client.is_member_link() && !is_exempt() {
             *retained.entry(client.last_tenant()).or_default() += bytes;
         }
     }
