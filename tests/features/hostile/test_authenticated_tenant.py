@@ -642,3 +642,15 @@ def test_padding_does_not_hide_a_denied_pipeline(tenant: Tenant, tmp_path: Path)
     records = map(json.loads, (tmp_path / "audit").read_text().splitlines())
     (denied,) = [record for record in records if record["atype"] == "authCheck"]
     assert denied["param"]["args"]["pipeline"] == pipeline
+
+
+def test_denied_request_for_metrics_is_audited(tmp_path: Path) -> None:
+    port = reserve_port()
+    audit = ["--auditDestination", "file", "--auditFormat", "JSON", "--auditPath", str(tmp_path / "audit")]
+    with Server("--auth", "--httpPort", str(port), *audit) as server, ExitStack() as clients:
+        Tenant(server, clients).root.admin.command("createUser", "reader", pwd="secret", roles=["read"])
+        with pytest.raises(HTTPError, match="401"):
+            http(f"http://127.0.0.1:{port}/metrics", Authorization="Basic " + base64.b64encode(b"reader:secret").decode())
+
+        events = map(json.loads, (tmp_path / "audit").read_text().splitlines())
+        assert [event["param"]["user"] for event in events if event["atype"] == "authenticate" and event["result"] == 13] == ["reader"]

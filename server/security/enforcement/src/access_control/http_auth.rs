@@ -4,12 +4,12 @@
 //! failures are throttled and logged like any other failed login.
 
 use super::first_user::current_rights;
-use super::login_attempt::LoginAttempt;
+use super::login_attempt::{LoginAttempt, report_failure};
 use super::sasl::{credentials, mechanisms_of};
 use crate::SecurityState;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use quire_errors::{Code, Result};
+use quire_errors::{Code, CommandError, Result};
 use quire_privileges::{AccessRights, AccessTarget, ActionSet, PrivilegeAction, UserName};
 use quire_request::client::Client;
 use quire_request::host::BlockingWork;
@@ -32,12 +32,19 @@ pub async fn authorize_http_request(
     let Some((user, password)) = authorization.and_then(parse_basic_auth) else { return Ok(false) };
 
     let client = Arc::new(Client::new(0, remote));
+    let rights = match authenticate(security, &client, user.clone(), password).await {
+        Err(error) if error.code() == Code::AuthenticationFailed => return Ok(false),
+        outcome => outcome?,
+    };
+
     let status = ActionSet::of(&[PrivilegeAction::ServerStatus]);
-    match authenticate(security, &client, user, password).await {
-        Ok(rights) => Ok(rights.privileges.allow(&AccessTarget::Cluster, status)),
-        Err(error) if error.code() == Code::AuthenticationFailed => Ok(false),
-        Err(error) => Err(error),
+    let is_allowed = rights.privileges.allow(&AccessTarget::Cluster, status);
+    if !is_allowed {
+        let denial =
+            CommandError::new(Code::Unauthorized, "the user lacks the serverStatus privilege");
+        report_failure(security, &client, &user, BASIC_SCHEME, &denial);
     }
+    Ok(is_allowed)
 }
 
 async fn authenticate(
