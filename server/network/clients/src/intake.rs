@@ -102,11 +102,12 @@ impl Intake {
         plain_bytes: usize,
         limits: DecodeLimits,
     ) -> Result<Result<Request, Rejected>, MemoryExhausted> {
-        let process = &self.memory.budget().process;
+        let budget = self.memory.budget();
         let started = Instant::now();
         while started.elapsed() < WAIT_MAX {
             let attempt = || {
-                let buffer = process.try_allocate(decompression_buffer_bytes(plain_bytes))?;
+                let buffer =
+                    budget.try_allocate(tenant, decompression_buffer_bytes(plain_bytes))?;
                 Some(decode_with_buffer(std::mem::take(&mut message), limits, buffer))
             };
             if let Some(decoded) = run_codec(tenant, plain_bytes, attempt).await {

@@ -207,6 +207,11 @@ impl MemoryBudget {
         self.process.pressure_without(preemptible_bytes) < MemoryPressure::Spill
     }
 
+    /// Allocates a resident buffer for one of the tenant's messages, if the process has room for it.
+    pub fn try_allocate(&self, tenant: Tenant, bytes: usize) -> Option<Vec<u8>> {
+        self.process.try_allocate(bytes, self.consumers.preemptible_bytes(tenant))
+    }
+
     /// Returns whether unread replies fill the budget, and this tenant holds more than its share.
     pub fn has_reply_backlog(&self, tenant: Tenant) -> bool {
         let is_full = |replies: &Share| replies.used.load(Ordering::Relaxed) > self.bytes_max;
@@ -258,9 +263,15 @@ pub struct Overdraft {
 }
 
 impl Overdraft {
-    /// Moves the reservation to `tenant`, and raises it to `bytes`. Fails if that tenant has another one.
+    /// Moves the reservation to `tenant`, and raises it to `bytes`. Fails if that tenant has another one, or if the process
+    /// has filled up since the overdraft was granted.
     #[must_use]
     pub fn try_hold(&mut self, tenant: Tenant, bytes: usize) -> bool {
+        let preemptible_bytes = self.budget.consumers.preemptible_bytes(tenant);
+        if !self.budget.process.has_room_for_messages(0, preemptible_bytes) {
+            return false;
+        }
+
         if tenant != self.tenant {
             let mut overdrawn = self.budget.overdrawn.lock();
             if overdrawn.contains(&tenant) {
@@ -418,9 +429,9 @@ impl From<MemoryExhausted> for CommandError {
 #[cfg(test)]
 mod tests {
     use super::{MemoryBudget, MemoryCharge, MemoryExhausted, MemoryUser};
-    use crate::Tenant;
     use crate::consumers::tests::start_operations;
     use crate::process::tests::measured;
+    use crate::{ChildMemory, Tenant};
     use std::sync::Arc;
 
     fn bytes_of(budget: &MemoryBudget, user: MemoryUser) -> usize {
@@ -550,6 +561,19 @@ mod tests {
         drop(first);
         assert!(second.try_hold(a, 300) && budget.overdraw(b).is_some());
         assert_eq!(budget.used(), 300);
+    }
+
+    #[test]
+    fn overdraft_stops_growing_in_a_full_process() {
+        let budget = Arc::new(MemoryBudget::in_process(250, measured(1000, 500, 0)));
+        let tenant = Tenant::of_database("a");
+        let mut overdraft = budget.overdraw(tenant).unwrap();
+
+        let mut other_memory = ChildMemory::new(&budget);
+        other_memory.set_bytes(400);
+        assert!(overdraft.try_hold(tenant, 300));
+        other_memory.set_bytes(401);
+        assert!(!overdraft.try_hold(tenant, 310));
     }
 
     #[test]

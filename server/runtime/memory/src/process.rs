@@ -128,16 +128,25 @@ impl ProcessMemory {
         self.used_bytes().saturating_add(bytes) <= self.limit_bytes
     }
 
-    /// Allocates a buffer and makes it resident, so that all later decisions see it. Fails unless the process has room
-    /// for it, and for those that other threads are allocating in this way.
-    pub fn try_allocate(&self, bytes: usize) -> Option<Vec<u8>> {
+    /// Returns whether messages can take `bytes` more, if cancellations can free `preemptible_bytes`. Messages cannot be
+    /// cancelled, so they must leave the last part of the limit to short requests, which reserve nothing.
+    pub(crate) fn has_room_for_messages(&self, bytes: usize, preemptible_bytes: usize) -> bool {
+        let remaining_bytes = self.used_bytes().saturating_sub(preemptible_bytes);
+        self.has_room(bytes) && remaining_bytes.saturating_add(bytes) <= self.part(CANCEL_PERCENT)
+    }
+
+    /// Allocates the buffer of a message and makes it resident, so that all later decisions see it. Fails unless there is
+    /// room for it, and for those that other threads are allocating in this way.
+    pub(crate) fn try_allocate(&self, bytes: usize, preemptible_bytes: usize) -> Option<Vec<u8>> {
         let needed_bytes = self.pending_bytes.fetch_add(bytes, Ordering::SeqCst) + bytes;
 
         // Measure second, so that an allocation which has just ended is not missed by both counts.
-        self.measure(|process| !process.has_room(needed_bytes));
+        let has_room =
+            |process: &Self| process.has_room_for_messages(needed_bytes, preemptible_bytes);
+        self.measure(|process| !has_room(process));
 
         // The kernel would map zeroed pages only when they are written.
-        let buffer = self.has_room(needed_bytes).then(|| black_box(vec![u8::MAX; bytes]));
+        let buffer = has_room(self).then(|| black_box(vec![u8::MAX; bytes]));
         self.measure(|_| false);
         self.pending_bytes.fetch_sub(bytes, Ordering::SeqCst);
         buffer
@@ -242,10 +251,12 @@ pub(crate) mod tests {
     fn concurrent_buffers_share_the_free_memory() {
         // The process has not been measured yet, and its free pages must not count.
         let process = ProcessMemory::new(1000, Box::new(FakeProbe { live: 700, free: 250.into() }));
-        assert!(process.try_allocate(301).is_none() && process.try_allocate(300).is_some());
+        let fits = |bytes, preemptible| process.try_allocate(bytes, preemptible).is_some();
+        assert!(fits(200, 0) && !fits(201, 0));
+        assert!(fits(300, 500) && !fits(301, 500));
 
-        process.pending_bytes.fetch_add(200, Ordering::SeqCst);
-        assert!(process.try_allocate(101).is_none() && process.try_allocate(100).is_some());
+        process.pending_bytes.fetch_add(150, Ordering::SeqCst);
+        assert!(fits(50, 0) && !fits(51, 0));
     }
 
     #[test]
