@@ -136,6 +136,25 @@ def test_small_computations_in_many_databases_block_no_large_write(server: Serve
         client.bystander.large.insert_one({"text": "x" * 3_000_000})
 
 
+def test_small_waiting_operations_in_many_databases_are_limited(server: Server, client: Client) -> None:
+    """Each update holds about 240 KB while it waits for the transaction."""
+    databases = [f"hostile{number}" for number in range(100)]
+    condition = {"$expr": {"$size": {"$concatArrays": [{"$range": [0, 2000]}, ["$_id"]]}}}
+    update = {"update": "items", "updates": [{"q": condition, "u": {"$inc": {"n": 1}}}]}
+    client.admin.command("setParameter", transactionLifetimeLimitSeconds=3600)
+    for database in databases:
+        client[database].items.insert_one({})
+    assert spare_connections(client) > 3000
+
+    with client.start_session() as session, session.start_transaction(), ExitStack() as held:
+        for database in databases:
+            client[database].items.update_one({}, {"$inc": {"n": 1}}, session=session)
+        for database in databases * 30:
+            connect(server, held).sendall(encode(update | {"$db": database}))
+
+        eventually(lambda: client.admin.command("serverStatus")["isolation"]["operationsCancelled"] > 2000, "the cancellations")
+
+
 @pytest.mark.parametrize(
     "request_bytes",
     [encode({"ping": 1, "comment": "x" * 4_000_000})[:1_350_000], encode({"find": "large", "batchSize": 400, "singleBatch": True})],

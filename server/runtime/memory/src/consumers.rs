@@ -11,10 +11,10 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 
-/// A smaller operation is cancelled only if its tenant uses more than the limit divided by
-/// [`HEAVY_TENANT_DIVISOR`].
+/// A smaller operation is cancelled only while all operations together use more than their limit divided by
+/// [`NEGLIGIBLE_DIVISOR`].
 const LARGE_OPERATION_BYTES: usize = 1 << 20;
-const HEAVY_TENANT_DIVISOR: usize = 16;
+const NEGLIGIBLE_DIVISOR: usize = 16;
 
 /// The number of buffers that are assumed to grow at the same time.
 const GROWING_BUFFERS: usize = 16;
@@ -130,10 +130,10 @@ impl MemoryConsumers {
             process.pressure() >= MemoryPressure::Spill || process.bytes_to_cancel(largest) > 0
         });
 
-        let heavy_tenant_bytes = self.bytes_max / HEAVY_TENANT_DIVISOR;
+        let negligible_bytes = self.bytes_max / NEGLIGIBLE_DIVISOR;
         let growing = growing.filter(|growing| {
             growing.memory_bytes() >= Some(LARGE_OPERATION_BYTES)
-                || small_operation_bytes(&running, growing.tenant()) > heavy_tenant_bytes
+                || small_operation_bytes(&running, growing.tenant()) > negligible_bytes
         });
 
         let ending = running.extract_if(.., |measured| measured.consumer.is_ending());
@@ -141,7 +141,7 @@ impl MemoryConsumers {
 
         let excess = total.saturating_sub(self.bytes_max).max(process.bytes_to_cancel(largest));
         while freed < excess {
-            let Some(victim) = take_victim(&mut running, heavy_tenant_bytes) else {
+            let Some(victim) = take_victim(&mut running, negligible_bytes) else {
                 break;
             };
             self.cancel(victim.consumer.as_ref());
@@ -189,12 +189,16 @@ fn small_operation_bytes(running: &[Measurement], tenant: Tenant) -> usize {
         .sum()
 }
 
-fn take_victim(running: &mut Vec<Measurement>, heavy_tenant_bytes: usize) -> Option<Measurement> {
+fn take_victim(running: &mut Vec<Measurement>, negligible_bytes: usize) -> Option<Measurement> {
+    // A threshold for each tenant would spare any amount of memory that is spread over enough tenants.
     let tenant_bytes = bytes_by_tenant(running);
+    let spares_small = tenant_bytes.values().sum::<usize>() <= negligible_bytes;
+
     let total_of = |measured: &Measurement| tenant_bytes.get(&measured.consumer.tenant());
-    let candidates = running.iter().enumerate().filter(|(_, measured)| {
-        measured.bytes >= LARGE_OPERATION_BYTES || total_of(measured) > Some(&heavy_tenant_bytes)
-    });
+    let candidates = running
+        .iter()
+        .enumerate()
+        .filter(|(_, measured)| measured.bytes >= LARGE_OPERATION_BYTES || !spares_small);
     let (position, _) =
         candidates.max_by_key(|(_, measured)| (total_of(measured), measured.bytes))?;
     Some(running.swap_remove(position))
@@ -278,6 +282,24 @@ pub(crate) mod tests {
     fn many_small_operations_do_not_displace_another_tenant() {
         let sizes = [("b", 40), ("a", 20), ("a", 22), ("a", 21)];
         assert_eq!(victims(&ProcessMemory::unlimited(), &sizes), [22]);
+    }
+
+    #[test]
+    fn small_operations_of_many_tenants_are_cancelled_first() {
+        let consumers = MemoryConsumers::new(100 * MIB);
+        let bystander = start_operations(&consumers, &[("bystander", 2)]);
+        let mut hostile = Vec::new();
+        for number in 0..400 {
+            let database = format!("hostile{}", number % 40).leak();
+            let operation =
+                Arc::new(FakeOperation { database, bytes: MIB / 2, is_cancelled: false.into() });
+            consumers.register(Arc::<FakeOperation>::downgrade(&operation));
+            hostile.push(operation);
+        }
+
+        consumers.enforce(&ProcessMemory::unlimited(), Some(bystander[0].as_ref()));
+        assert!(!bystander[0].is_ending());
+        assert_eq!(hostile.iter().filter(|operation| !operation.is_ending()).count(), 196);
     }
 
     #[test]
