@@ -15,7 +15,7 @@ from functools import reduce
 import bson
 import pytest
 from attacker import DATABASE, encode, read_reply
-from observers import LIMIT, MIB, OVERLOADED, TOLERATED_MIB, memory_mib, repeating, status_mib
+from observers import LIMIT, MIB, OVERLOADED, TOLERATED_MIB, Bystander, memory_mib, repeating, status_mib
 from pymongo.database import Database
 from pymongo.errors import OperationFailure
 from test_connection_buffers import INCOMPLETE_REQUEST, connect
@@ -137,7 +137,7 @@ def test_small_computations_in_many_databases_block_no_large_write(server: Serve
 
 
 def test_small_waiting_operations_in_many_databases_are_limited(server: Server, client: Client) -> None:
-    """Each update holds about 240 KB while it waits for the transaction."""
+    """Each update holds about 240 KB while it waits for the transaction, so at most 2,000 fit below 90 % of the limit."""
     databases = [f"hostile{number}" for number in range(100)]
     condition = {"$expr": {"$size": {"$concatArrays": [{"$range": [0, 2000]}, ["$_id"]]}}}
     update = {"update": "items", "updates": [{"q": condition, "u": {"$inc": {"n": 1}}}]}
@@ -152,7 +152,8 @@ def test_small_waiting_operations_in_many_databases_are_limited(server: Server, 
         for database in databases * 30:
             connect(server, held).sendall(encode(update | {"$db": database}))
 
-        eventually(lambda: client.admin.command("serverStatus")["isolation"]["operationsCancelled"] > 2000, "the cancellations")
+        eventually(lambda: client.admin.command("serverStatus")["isolation"]["operationsCancelled"] > 1000, "the cancellations")
+        Bystander(client.bystander).work()
 
 
 @pytest.mark.parametrize(

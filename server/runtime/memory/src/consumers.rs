@@ -3,17 +3,23 @@
 //! The victim is the largest operation of the tenant that uses most, so a tenant cannot avoid
 //! cancellation by spreading its memory over many connections. A cancelled operation needs a moment to
 //! free its memory, which is counted as already free.
+//!
+//! Small operations are ordinary requests that happen to be many, so those of several tenants may together exceed the limit
+//! for operations. They are cancelled if one tenant exceeds it by itself, or if the process is near its limit. They
+//! still count for their tenant, whose excess therefore never causes the cancellation of a lighter tenant's operation.
 
 use crate::process::{MemoryPressure, ProcessMemory};
 use crate::tenant::Tenant;
 use parking_lot::Mutex;
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 
-/// A smaller operation is cancelled only while all operations together use more than their limit divided by
-/// [`NEGLIGIBLE_DIVISOR`].
+/// The size from which an operation no longer counts as small.
 const LARGE_OPERATION_BYTES: usize = 1 << 20;
+
+/// Cancelling small operations cannot help while operations use less than their limit divided by this.
 const NEGLIGIBLE_DIVISOR: usize = 16;
 
 /// The number of buffers that are assumed to grow at the same time.
@@ -45,6 +51,12 @@ pub struct MemoryConsumers {
 struct Measurement {
     consumer: Arc<dyn MemoryConsumer>,
     bytes: usize,
+}
+
+struct Candidate {
+    victim: Measurement,
+    /// The memory of its tenant's operations, without those that would be cancelled before it.
+    tenant_bytes: usize,
 }
 
 impl MemoryConsumers {
@@ -121,6 +133,8 @@ impl MemoryConsumers {
         self.measured_bytes.store(total, Ordering::Relaxed);
         let tenant_bytes = bytes_by_tenant(&running);
         let heaviest = heaviest_tenant(&tenant_bytes);
+        let growing_tenant_bytes =
+            growing.and_then(|growing| tenant_bytes.get(&growing.tenant()).copied());
         *self.tenant_bytes.lock() = tenant_bytes;
 
         // Measure the process second. Otherwise memory that an earlier victim frees in between would
@@ -130,34 +144,48 @@ impl MemoryConsumers {
             process.pressure() >= MemoryPressure::Spill || process.bytes_to_cancel(largest) > 0
         });
 
-        let negligible_bytes = self.bytes_max / NEGLIGIBLE_DIVISOR;
-        let growing = growing.filter(|growing| {
-            growing.memory_bytes() >= Some(LARGE_OPERATION_BYTES)
-                || small_operation_bytes(&running, growing.tenant()) > negligible_bytes
-        });
+        let process_excess = process.bytes_to_cancel(largest);
+        self.cancel_excess(running, total, process_excess);
 
+        // Victims that are slow to end must not be replaced faster than they free their memory.
+        let Some(growing) = growing.filter(|growing| !growing.is_ending()) else { return };
+        let has_backlog = total - largest > self.bytes_max && heaviest == Some(growing.tenant());
+        let may_cancel = growing.memory_bytes() >= Some(LARGE_OPERATION_BYTES)
+            || growing_tenant_bytes > Some(self.bytes_max)
+            || (process_excess > 0 && growing_tenant_bytes > Some(self.negligible_bytes()));
+        if may_cancel && (has_backlog || process.pressure() == MemoryPressure::OverLimit) {
+            self.cancel(growing);
+        }
+    }
+
+    /// Cancels operations until the rest fit their limit, and `process_excess` bytes will be freed.
+    fn cancel_excess(&self, mut running: Vec<Measurement>, total: usize, process_excess: usize) {
         let ending = running.extract_if(.., |measured| measured.consumer.is_ending());
         let mut freed: usize = ending.map(|measured| measured.bytes).sum();
 
-        let excess = total.saturating_sub(self.bytes_max).max(process.bytes_to_cancel(largest));
-        while freed < excess {
-            let Some(victim) = take_victim(&mut running, negligible_bytes) else {
-                break;
-            };
-            self.cancel(victim.consumer.as_ref());
-            freed += victim.bytes;
+        // Small operations count as visited even if they are spared.
+        let mut unvisited = total - freed;
+        if freed >= process_excess && unvisited <= self.bytes_max {
+            return;
         }
 
-        // Victims that are slow to end must not be replaced faster than they free their memory.
-        let has_backlog = |growing: &dyn MemoryConsumer| {
-            total - largest > self.bytes_max && heaviest == Some(growing.tenant())
-        };
-        if let Some(growing) = growing
-            && (process.pressure() == MemoryPressure::OverLimit || has_backlog(growing))
-            && !growing.is_ending()
-        {
-            self.cancel(growing);
+        for Candidate { victim, tenant_bytes } in cancellation_order(running) {
+            let is_needed = if victim.bytes >= LARGE_OPERATION_BYTES {
+                unvisited > self.bytes_max || freed < process_excess
+            } else {
+                let can_help = total - freed > self.negligible_bytes();
+                tenant_bytes > self.bytes_max || (freed < process_excess && can_help)
+            };
+            if is_needed {
+                self.cancel(victim.consumer.as_ref());
+                freed += victim.bytes;
+            }
+            unvisited -= victim.bytes;
         }
+    }
+
+    fn negligible_bytes(&self) -> usize {
+        self.bytes_max / NEGLIGIBLE_DIVISOR
     }
 
     /// Cancels an operation, and counts it.
@@ -180,35 +208,27 @@ fn heaviest_tenant(tenant_bytes: &BTreeMap<Tenant, usize>) -> Option<Tenant> {
     tenant_bytes.iter().max_by_key(|(_, bytes)| **bytes).map(|(tenant, _)| *tenant)
 }
 
-fn small_operation_bytes(running: &[Measurement], tenant: Tenant) -> usize {
-    running
-        .iter()
-        .filter(|measured| measured.bytes < LARGE_OPERATION_BYTES)
-        .filter(|measured| measured.consumer.tenant() == tenant)
-        .map(|measured| measured.bytes)
-        .sum()
-}
+/// Orders operations so that each is the largest of the tenant that uses most without the earlier ones.
+fn cancellation_order(mut running: Vec<Measurement>) -> Vec<Candidate> {
+    running.sort_unstable_by_key(|measured| measured.bytes);
 
-fn take_victim(running: &mut Vec<Measurement>, negligible_bytes: usize) -> Option<Measurement> {
-    // A threshold for each tenant would spare any amount of memory that is spread over enough tenants.
-    let tenant_bytes = bytes_by_tenant(running);
-    let spares_small = tenant_bytes.values().sum::<usize>() <= negligible_bytes;
+    let mut running_totals = BTreeMap::<Tenant, usize>::new();
+    let mut candidates = Vec::with_capacity(running.len());
+    for victim in running {
+        let tenant_bytes = running_totals.entry(victim.consumer.tenant()).or_default();
+        *tenant_bytes += victim.bytes;
+        candidates.push(Candidate { victim, tenant_bytes: *tenant_bytes });
+    }
 
-    let total_of = |measured: &Measurement| tenant_bytes.get(&measured.consumer.tenant());
-    let candidates = running
-        .iter()
-        .enumerate()
-        .filter(|(_, measured)| measured.bytes >= LARGE_OPERATION_BYTES || !spares_small);
-    let (position, _) =
-        candidates.max_by_key(|(_, measured)| (total_of(measured), measured.bytes))?;
-    Some(running.swap_remove(position))
+    candidates.sort_unstable_by_key(|next| Reverse((next.tenant_bytes, next.victim.bytes)));
+    candidates
 }
 
 #[cfg(test)]
 pub(crate) mod tests {
     use super::{MemoryConsumer, MemoryConsumers};
     use crate::process::tests::measured;
-    use crate::{ProcessMemory, Tenant};
+    use crate::{MemoryPressure, ProcessMemory, Tenant};
     use std::sync::Arc;
     use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -284,22 +304,37 @@ pub(crate) mod tests {
         assert_eq!(victims(&ProcessMemory::unlimited(), &sizes), [22]);
     }
 
-    #[test]
-    fn small_operations_of_many_tenants_are_cancelled_first() {
+    /// Returns how many of 400 operations of 512 KiB in this many databases are cancelled, beside a larger one.
+    fn small_victims(process: &ProcessMemory, databases: usize) -> usize {
         let consumers = MemoryConsumers::new(100 * MIB);
         let bystander = start_operations(&consumers, &[("bystander", 2)]);
-        let mut hostile = Vec::new();
+        let mut small = Vec::new();
         for number in 0..400 {
-            let database = format!("hostile{}", number % 40).leak();
+            let database = format!("busy{}", number % databases).leak();
             let operation =
                 Arc::new(FakeOperation { database, bytes: MIB / 2, is_cancelled: false.into() });
             consumers.register(Arc::<FakeOperation>::downgrade(&operation));
-            hostile.push(operation);
+            small.push(operation);
         }
 
-        consumers.enforce(&ProcessMemory::unlimited(), Some(bystander[0].as_ref()));
+        consumers.enforce(process, Some(bystander[0].as_ref()));
         assert!(!bystander[0].is_ending());
-        assert_eq!(hostile.iter().filter(|operation| !operation.is_ending()).count(), 196);
+
+        if databases > 1 && process.pressure() < MemoryPressure::Cancel {
+            small.iter().for_each(|growing| consumers.enforce(process, Some(growing.as_ref())));
+        }
+        small.iter().filter(|operation| operation.is_ending()).count()
+    }
+
+    #[test]
+    fn small_operations_of_many_tenants_are_cancelled_only_for_the_process() {
+        assert_eq!(small_victims(&measured(1000 * MIB, 890 * MIB, 0), 40), 0);
+        assert_eq!(small_victims(&measured(1000 * MIB, 930 * MIB, 0), 40), 60);
+    }
+
+    #[test]
+    fn small_operations_of_one_tenant_obey_the_limit() {
+        assert_eq!(small_victims(&ProcessMemory::unlimited(), 1), 200);
     }
 
     #[test]
