@@ -135,6 +135,10 @@ async fn respond(
     let mut error = outcome.as_ref().err().cloned();
     let mut answer = trailer.end(outcome);
     if let Err(refusal) = reserve_reply(server, operation, &mut answer) {
+        // An error would claim that a write has failed. A closed connection leaves its outcome unknown.
+        if operation.is_write {
+            operation.hang_up();
+        }
         answer = trailer.end(Err(refusal.clone()));
         error = Some(refusal);
     }
@@ -171,7 +175,7 @@ fn reserve_reply(server: &Server, operation: &Operation, reply: &mut FinishedRep
 }
 
 /// Rejects the writes of a tenant that does not read its replies. Once a write has run, its reply
-/// must be kept even beyond the budget.
+/// is kept even beyond the budget.
 fn check_reply_backlog(server: &Server, operation: &Operation) -> Result<()> {
     let budget = &server.workspace().memory;
     let may_be_rejected = operation.is_write && operation.command.admission == Admission::Ordinary;

@@ -47,7 +47,7 @@ impl ReplyMemory {
     }
 
     /// Reserves memory for a reply that is already built. Without enough memory a read fails, but
-    /// the result of a write is still sent.
+    /// the result of a write is still sent, unless very many are unread.
     pub fn account(
         &mut self,
         bytes: usize,
@@ -57,7 +57,7 @@ impl ReplyMemory {
         if self.0.is_some() || bytes <= SHORT_BYTES + ENVELOPE_BYTES || self.allows(bytes, budget) {
             return Ok(());
         }
-        if !has_written {
+        if !has_written || !budget.has_room_for_forced_replies() {
             return Err(ReplyMemory::limit_error(budget).into());
         }
         self.0.iter_mut().for_each(|charge| charge.hold_anyway(bytes));

@@ -5,9 +5,7 @@
 
 mod pre_auth;
 
-use crate::intake::{
-    FEW_REQUESTS, Intake, SHORT_BYTES, UNCHECKED_PLAIN_BYTES, URGENT_BYTES, work_bytes,
-};
+use crate::intake::{FEW_REQUESTS, Intake, SHORT_BYTES, URGENT_BYTES, work_bytes};
 use crate::listener::Undecided;
 use crate::reply_pace::{self, ReplyPace};
 use crate::script_threads::ScriptThreads;
@@ -32,7 +30,7 @@ use quire_request::reply_memory::ReplyMemory;
 use quire_sasl::Zeroize;
 use quire_security::access_control::{abandon_conversation, pre_auth_limits, tenant_of};
 use quire_server_state::Server;
-use quire_threads::large_messages::{run_codec, work_on};
+use quire_threads::large_messages::{BYTES_SERVING_MAX, run_codec, work_on};
 use quire_threads::worker_admission::{Abandoned, WORKERS};
 use quire_transport::socket::Socket;
 use quire_transport::tls::{FirstBytes, TlsAcceptError};
@@ -353,7 +351,8 @@ impl<S: Socket> ServedConnection<S> {
         }
 
         let tenant = self.client.last_tenant();
-        let decoded = if expands && plain_bytes > UNCHECKED_PLAIN_BYTES {
+        // A worker decodes one small message at a time, so those need no check of the free memory.
+        let decoded = if expands && plain_bytes > BYTES_SERVING_MAX {
             let decompressing = self.intake.decompress(tenant, message, plain_bytes, limits);
             Box::pin(decompressing).await.map_err(|_| CloseReason::HungUp)?
         } else {

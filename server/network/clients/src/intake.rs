@@ -18,9 +18,6 @@ use tokio::time::Instant;
 /// Messages up to this size are received without a reservation.
 pub(crate) const SHORT_BYTES: usize = 16 << 10;
 
-/// Smaller messages are decompressed without checking the free memory. Each thread decodes one at a time.
-pub(crate) const UNCHECKED_PLAIN_BYTES: usize = 512 << 10;
-
 /// While fewer requests are running, short ones also run without a reservation.
 pub(crate) const FEW_REQUESTS: u64 = 256;
 

@@ -212,7 +212,7 @@ pub struct Cursors {
 impl Default for Cursors {
     fn default() -> Cursors {
         Cursors {
-            quota: FairQuota::new(OPEN_MAX),
+            quota: FairQuota::new(OPEN_MAX).with_minimum_share(),
             slots: Mutex::default(),
             last_suspended: AtomicI64::new(0),
             timed_out: AtomicU64::new(0),

@@ -20,7 +20,7 @@ use quire_bson::DocBuf;
 use quire_documents::SessionKey;
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::Signal;
-use quire_memory::{FairQuota, QuotaClaim};
+use quire_memory::{FairQuota, QuotaClaim, Tenant};
 use quire_query::abort::on_long_step;
 use quire_query::interruption::checkpoint;
 use quire_replset::set::SessionUses;
@@ -44,7 +44,7 @@ struct Session {
     /// Whether the session was used since session changes were last sent to
     /// `config.system.sessions`.
     is_dirty: bool,
-    _claim: QuotaClaim,
+    claim: QuotaClaim,
 }
 
 impl Session {
@@ -89,7 +89,7 @@ impl Sessions {
         let capacity = sessions_max.min(memory_limit / LIMIT_BYTES_PER_SESSION);
         Sessions {
             capacity,
-            quota: FairQuota::new((capacity / 4 * 3).max(UNDIVIDED_MAX)),
+            quota: FairQuota::new((capacity / 4 * 3).max(UNDIVIDED_MAX)).with_minimum_share(),
             sessions: Mutex::default(),
             ended: Mutex::default(),
             remote_uses: Mutex::default(),
@@ -106,20 +106,23 @@ impl Sessions {
             session.mark_used(now_millis);
             return Ok(());
         }
-        let Some(claim) = self.quota.try_claim_one().filter(|_| sessions.len() < self.capacity)
-        else {
-            return Err(CommandError::new(
-                Code::TooManyLogicalSessions,
-                format!(
-                    "Unable to add session ID {} into the cache because the number of active \
-                     sessions is too high",
-                    format_session(key)
-                ),
-            ));
-        };
-        sessions
-            .insert(*key, Session { last_use_millis: now_millis, is_dirty: true, _claim: claim });
+
+        let is_full = sessions.len() >= self.capacity;
+        let claim = self.quota.try_claim_one().ok_or_else(|| too_many_sessions(key))?;
+        if is_full {
+            let victim = self.victim_for(claim.tenant()).ok_or_else(|| too_many_sessions(key))?;
+            sessions.retain(|_, session| session.claim.tenant() != victim);
+        }
+
+        sessions.insert(*key, Session { last_use_millis: now_millis, is_dirty: true, claim });
         Ok(())
+    }
+
+    /// Returns the tenant whose sessions a full cache evicts for one of `tenant`. That ends no transaction and loses no
+    /// retryable write, but closes the cursors whose sessions are not used again before the next refresh.
+    fn victim_for(&self, tenant: Tenant) -> Option<Tenant> {
+        let is_divided = self.capacity > UNDIVIDED_MAX;
+        self.quota.heaviest_tenant().filter(|heaviest| is_divided && *heaviest != tenant)
     }
 
     /// Ends sessions: removes them from the cache and queues their deletion from the collection.
@@ -247,4 +250,15 @@ impl Sessions {
         }
         Ok(documents.into_values().collect())
     }
+}
+
+fn too_many_sessions(key: &SessionKey) -> CommandError {
+    CommandError::new(
+        Code::TooManyLogicalSessions,
+        format!(
+            "Unable to add session ID {} into the cache because the number of active sessions is \
+             too high",
+            format_session(key)
+        ),
+    )
 }

@@ -37,7 +37,7 @@ impl TransactionManager {
     ) -> TransactionManager {
         TransactionManager {
             checkouts: Checkouts::default(),
-            open_quota: FairQuota::new(OPEN_MAX),
+            open_quota: FairQuota::new(OPEN_MAX).with_minimum_share(),
             groups,
             parameters,
             host,

@@ -11,7 +11,7 @@ use crate::spills::SpillCounters;
 use crate::tenant::Tenant;
 use parking_lot::Mutex;
 use quire_errors::CommandError;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -103,7 +103,7 @@ impl MemoryBudget {
             bytes_max,
             used: AtomicUsize::new(0),
             users: Default::default(),
-            quota: FairQuota::new(bytes_max),
+            quota: FairQuota::new(bytes_max).with_minimum_share(),
             process,
             // Stages may reserve the whole budget, and their operations need some memory besides.
             consumers: MemoryConsumers::new(bytes_max.saturating_add(bytes_max / 4)),
@@ -120,9 +120,9 @@ impl MemoryBudget {
         self.used.load(Ordering::Relaxed)
     }
 
-    /// Returns the tenant's reserved bytes, without those that exceed its share.
-    pub fn reserved_within_share(&self, tenant: Tenant) -> usize {
-        self.quota.held_within_share(tenant)
+    /// Returns the reserved bytes of each tenant, up to the whole budget.
+    pub fn reserved_by_tenant(&self) -> BTreeMap<Tenant, usize> {
+        self.quota.holdings()
     }
 
     /// Returns true if idle operations should free memory, and running ones should use less.
@@ -141,9 +141,9 @@ impl MemoryBudget {
         self.consumers.is_filling() && (is_large || self.consumers.risks_cancellation(stage_bytes))
     }
 
-    /// Returns whether memory that no cancellation would free leaves no room for large requests.
-    pub fn has_shortage(&self) -> bool {
-        !self.process.leaves_room_for_operations(self.consumers.bytes())
+    /// Returns by how much the memory that no cancellation would free exceeds what leaves room for large requests.
+    pub fn shortage_bytes(&self) -> usize {
+        self.process.shortage_bytes(self.consumers.bytes())
     }
 
     fn is_under_pressure(&self) -> bool {
@@ -214,8 +214,17 @@ impl MemoryBudget {
 
     /// Returns whether unread replies fill the budget, and this tenant holds more than its share.
     pub fn has_reply_backlog(&self, tenant: Tenant) -> bool {
-        let is_full = |replies: &Share| replies.used.load(Ordering::Relaxed) > self.bytes_max;
-        self.share(MemoryUser::Replies).is_some_and(is_full) && self.quota.is_exceeded_by(tenant)
+        self.reply_bytes() > self.bytes_max && self.quota.is_exceeded_by(tenant)
+    }
+
+    /// Returns whether a reply that exceeds its tenant's share may still be kept. There is room for the writes
+    /// that were running when the [backlog](MemoryBudget::has_reply_backlog) began, but not for thousands that were waiting.
+    pub fn has_room_for_forced_replies(&self) -> bool {
+        self.reply_bytes() <= self.bytes_max.saturating_mul(2)
+    }
+
+    fn reply_bytes(&self) -> usize {
+        self.share(MemoryUser::Replies).map_or(0, |replies| replies.used.load(Ordering::Relaxed))
     }
 
     fn record(&self, user: MemoryUser, bytes: usize) {
@@ -449,13 +458,13 @@ mod tests {
         };
 
         let mut charges = ["a", "a", "b", "c"].map(fill);
-        assert_eq!(charges.each_ref().map(MemoryCharge::bytes), [1600, 0, 400, 100]);
+        assert_eq!(charges.each_ref().map(MemoryCharge::bytes), [1600, 0, 400, 265]);
 
         charges[0].hold_anyway(5000);
-        assert_eq!(fill("d").bytes(), 25, "a forced charge must not affect other tenants");
+        assert_eq!(fill("d").bytes(), 200, "a forced charge must not affect other tenants");
 
         charges[2].hold_anyway(0);
-        assert_eq!(fill("b").bytes(), 325);
+        assert_eq!(fill("b").bytes(), 265);
 
         drop(charges);
         assert_eq!(budget.used(), 0);
@@ -506,7 +515,8 @@ mod tests {
                 budget.enforce(None);
 
                 let is_granted = MemoryCharge::new(&budget, MemoryUser::Cursors).try_hold(50 * MIB);
-                assert!(is_granted || budget.has_shortage(), "{used_mib} MiB with {sizes:?}");
+                let has_shortage = budget.shortage_bytes() > 0;
+                assert!(is_granted || has_shortage, "{used_mib} MiB with {sizes:?}");
             }
         }
     }

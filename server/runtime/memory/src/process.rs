@@ -19,6 +19,7 @@ const SCARCE_BYTES: usize = 1 << 30;
 /// The caches keep one part in this many, without which reads would almost stop.
 const CACHE_PARTS: usize = 4;
 
+/// Reads may pin the limit divided by this in the storage engine.
 const READER_DIVISOR: usize = 8;
 
 /// The operating system and the allocator.
@@ -94,9 +95,10 @@ impl ProcessMemory {
         }
     }
 
-    /// Returns whether a large operation would have room, if the `operation_bytes` of all running ones were freed.
-    pub(crate) fn leaves_room_for_operations(&self, operation_bytes: usize) -> bool {
-        self.used_bytes().saturating_sub(operation_bytes) <= self.part(SHORTAGE_PERCENT)
+    /// Returns how much memory a large operation would lack, if the `operation_bytes` of all running ones were freed.
+    pub(crate) fn shortage_bytes(&self, operation_bytes: usize) -> usize {
+        let other_bytes = self.used_bytes().saturating_sub(operation_bytes);
+        other_bytes.saturating_sub(self.part(SHORTAGE_PERCENT))
     }
 
     /// Measures the process. If `needs_reaction` holds, returns the allocator's free
@@ -145,9 +147,12 @@ impl ProcessMemory {
             |process: &Self| process.has_room_for_messages(needed_bytes, preemptible_bytes);
         self.measure(|process| !has_room(process));
 
-        // The kernel would map zeroed pages only when they are written.
-        let buffer = has_room(self).then(|| black_box(vec![u8::MAX; bytes]));
-        self.measure(|_| false);
+        let buffer = has_room(self).then(|| {
+            // The kernel would map zeroed pages only when they are written.
+            let buffer = black_box(vec![u8::MAX; bytes]);
+            self.measure(|_| false);
+            buffer
+        });
         self.pending_bytes.fetch_sub(bytes, Ordering::SeqCst);
         buffer
     }

@@ -7,7 +7,7 @@ use quire_memory::{FairSemaphore, PermitDuration, Tenant};
 use std::sync::LazyLock;
 
 /// Maximum number of bytes to decode, scan or compress directly on a runtime worker.
-const BYTES_SERVING_MAX: usize = 512 << 10;
+pub const BYTES_SERVING_MAX: usize = 512 << 10;
 
 /// A codec cannot pause after a time slice, so it would keep a CPU of the compute pool for too long. There are
 /// at least four threads, so that one tenant cannot take all of them.

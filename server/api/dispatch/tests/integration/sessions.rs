@@ -3,6 +3,7 @@
 use quire_bson::{Binary, BinarySubtype, Bson, DateTime, Document, doc};
 use quire_documents::SessionKey;
 use quire_in_process::{Rig, block_on, first_batch};
+use quire_memory::Tenant;
 use quire_replset::set::{PeerNotice, SessionUse, SessionUses};
 use quire_request::lsid::ANONYMOUS_UID;
 use quire_transactions::sessions::Sessions;
@@ -62,6 +63,25 @@ fn session_cache_is_bounded() {
     let refused = sessions.touch(&key(2), 1_000).unwrap_err();
     assert_eq!(refused.code().number(), 261);
     sessions.touch(&key(1), 2_000).unwrap();
+}
+
+#[test]
+fn full_session_cache_evicts_the_heaviest_database() {
+    const CAPACITY: usize = 4000;
+    let sessions = Sessions::new(CAPACITY, usize::MAX);
+    let mut keys = (0_u32..).map(|number| {
+        let mut key = key(0);
+        key.id[..4].copy_from_slice(&number.to_be_bytes());
+        key
+    });
+
+    for database in 1..=100 {
+        let is_added = |key: &_| sessions.touch(key, 1_000).is_ok();
+        let fill = || keys.by_ref().take_while(is_added).count();
+        let added = Tenant::of_database(&database.to_string()).enter(fill);
+        assert!(added >= CAPACITY / 4 / database, "database {database} got {added}");
+        assert!(sessions.count() <= CAPACITY);
+    }
 }
 
 #[test]

@@ -54,7 +54,8 @@ impl RetainedMemoryLimit {
         self.checked_at = Instant::now();
 
         let budget = &self.server.workspace().memory;
-        if !budget.has_shortage() {
+        let shortage_bytes = budget.shortage_bytes();
+        if shortage_bytes == 0 {
             self.shortage.relieve(interval);
             return;
         }
@@ -66,8 +67,8 @@ impl RetainedMemoryLimit {
         add_databases(&mut candidates, self.server.search().retained_bytes_by_database());
         candidates.retain(|tenant, _| !operations.suspensions.for_memory.contains(*tenant));
 
-        let due = self.shortage.extend(interval, &candidates, budget.process.limit_bytes());
-        if let Some(eviction) = due {
+        let limit_bytes = budget.process.limit_bytes();
+        for eviction in self.shortage.extend(interval, &candidates, shortage_bytes, limit_bytes) {
             evict(&self.server, eviction);
         }
     }
@@ -139,17 +140,16 @@ fn add_databases(retained: &mut BTreeMap<Tenant, usize>, databases: BTreeMap<Arc
     }
 }
 
-/// Returns the tenants with the most unreserved memory, as many as account for the excess of all tenants together.
+/// Returns the tenants with the most unprotected memory, as many as account for the excess of all tenants together.
 /// Their memory may never be freed, so any other tenant that exceeds the tolerance by itself is included.
 fn select_victims(
     retained: &BTreeMap<Tenant, usize>,
     budget: &MemoryBudget,
     limit_bytes: usize,
 ) -> BTreeSet<Tenant> {
-    // All tenants together can reserve four thirds of the share (see `FairQuota`), or more by force.
+    // Only minimum shares and forced reservations can exceed four thirds of the share (see `FairQuota`).
     let share = budget.bytes_max().max(limit_bytes / SHARE_MIN_DIVISOR);
-    let reserved = retained.keys().map(|tenant| budget.reserved_within_share(*tenant)).sum();
-    let reservable = share.saturating_add(share / 3).max(reserved);
+    let reservable = share.saturating_add(share / 3);
     let tolerance = limit_bytes / TOLERANCE_DIVISOR;
     let bytes_max = reservable.saturating_add(tolerance);
     let mut excess = retained.values().sum::<usize>().saturating_sub(bytes_max);
@@ -157,20 +157,38 @@ fn select_victims(
         return BTreeSet::new();
     }
 
-    let mut unreserved: BinaryHeap<_> = retained
+    // A reservation protects a tenant's memory, but only up to its fair part of what is reservable.
+    let reserved = budget.reserved_by_tenant();
+    let protected_max = max_min_fair_share(reserved.values().copied().collect(), reservable);
+    let protected = |tenant| reserved.get(&tenant).map_or(0, |&bytes| bytes.min(protected_max));
+
+    let mut unprotected: BinaryHeap<_> = retained
         .iter()
-        .map(|(&tenant, bytes)| {
-            (bytes.saturating_sub(budget.reserved_within_share(tenant)), tenant)
-        })
+        .map(|(&tenant, bytes)| (bytes.saturating_sub(protected(tenant)), tenant))
         .collect();
     let mut victims = BTreeSet::new();
-    while let Some((bytes, tenant)) = unreserved.pop()
+    while let Some((bytes, tenant)) = unprotected.pop()
         && (excess > 0 || bytes > tolerance)
     {
         victims.insert(tenant);
         excess = excess.saturating_sub(bytes);
     }
     victims
+}
+
+/// Returns the highest cap on each demand that keeps their sum within `capacity`.
+fn max_min_fair_share(mut demands: Vec<usize>, capacity: usize) -> usize {
+    demands.sort_unstable();
+
+    let mut remaining = capacity;
+    for (position, &demand) in demands.iter().enumerate() {
+        let equal_share = remaining / (demands.len() - position);
+        if demand > equal_share {
+            return equal_share;
+        }
+        remaining -= demand;
+    }
+    capacity
 }
 
 fn evict(server: &Server, Eviction { tenant, is_repeated }: Eviction) {
@@ -265,6 +283,13 @@ mod tests {
     fn reservation_protects_only_within_the_share() {
         assert_eq!(victims(&[120, 60, 50], &[120]), [1]);
         assert_eq!(victims(&[300, 20], &[300]), [0]);
-        assert!(victims(&[120, 120, 20], &[120, 120]).is_empty());
+    }
+
+    #[test]
+    fn excess_of_reservations_evicts_the_largest() {
+        let reserved = [120, 30, 20, 15, 12, 10, 9, 8];
+        assert!(victims(&reserved[..7], &reserved[..7]).is_empty());
+        assert_eq!(victims(&reserved, &reserved), [0]);
+        assert_eq!(victims(&[120, 110, 20], &[120, 110]), [0]);
     }
 }

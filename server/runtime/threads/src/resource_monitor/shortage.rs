@@ -1,10 +1,10 @@
-//! Decides when a lasting memory shortage evicts a tenant that is within its share.
+//! Decides when a lasting memory shortage evicts tenants that are within their shares.
 //!
 //! A *shortage* is memory pressure that no cancellation of operations would relieve. Until it ends, the large
-//! requests of every tenant fail. Its victim may be innocent, so it is not suspended, and each eviction has a grace period.
+//! requests of every tenant fail. Its victims may be innocent, so they are not suspended, and each eviction has a grace period.
 
 use quire_memory::Tenant;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::time::Duration;
 
 /// How long a shortage lasts before each eviction.
@@ -13,9 +13,8 @@ const GRACE: Duration = Duration::from_secs(2);
 /// Leaky bucket: the duration drains this many times slower than it grows, so that brief relief does not reset it.
 const DRAIN_DIVISOR: u32 = 4;
 
-/// An eviction can only help if all tenants together, and the victim alone, retain the memory limit divided by these.
+/// An eviction can only help while all tenants together retain more than the memory limit divided by this.
 const TOTAL_MIN_DIVISOR: usize = 8;
-const VICTIM_MIN_DIVISOR: usize = 64;
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Eviction {
@@ -27,45 +26,61 @@ pub(super) struct Eviction {
 #[derive(Debug, Default)]
 pub(super) struct Shortage {
     duration: Duration,
-    last_victim: Option<Tenant>,
+    last_victims: BTreeSet<Tenant>,
 }
 
 impl Shortage {
-    /// Records an interval with a shortage. Returns the eviction that is due, if any.
+    /// Records an interval with a shortage of `shortage_bytes`. Returns the evictions that are due.
     pub(super) fn extend(
         &mut self,
         interval: Duration,
         retained: &BTreeMap<Tenant, usize>,
+        shortage_bytes: usize,
         limit_bytes: usize,
-    ) -> Option<Eviction> {
-        let Some(tenant) = candidate(retained, limit_bytes) else {
+    ) -> Vec<Eviction> {
+        let total: usize = retained.values().sum();
+        let evictable_bytes = total.saturating_sub(limit_bytes / TOTAL_MIN_DIVISOR);
+        if evictable_bytes == 0 {
             self.relieve(interval);
-            return None;
-        };
+            return Vec::new();
+        }
 
         self.duration += interval;
         if self.duration < GRACE {
-            return None;
+            return Vec::new();
         }
 
-        let is_repeated = self.last_victim == Some(tenant);
-        *self = Shortage { duration: Duration::ZERO, last_victim: Some(tenant) };
-        Some(Eviction { tenant, is_repeated })
+        let victims = heaviest_tenants(retained, shortage_bytes.min(evictable_bytes));
+        let eviction = |&tenant: &Tenant| Eviction {
+            tenant,
+            is_repeated: self.last_victims.contains(&tenant),
+        };
+        let evictions = victims.iter().map(eviction).collect();
+        *self = Shortage { duration: Duration::ZERO, last_victims: victims };
+        evictions
     }
 
     /// Records an interval without a shortage.
     pub(super) fn relieve(&mut self, interval: Duration) {
         self.duration = self.duration.saturating_sub(interval / DRAIN_DIVISOR);
-        self.last_victim = None;
+        self.last_victims.clear();
     }
 }
 
-fn candidate(retained: &BTreeMap<Tenant, usize>, limit_bytes: usize) -> Option<Tenant> {
-    let total: usize = retained.values().sum();
-    let (&largest, &bytes) = retained.iter().max_by_key(|(_, bytes)| **bytes)?;
-    let can_help =
-        total > limit_bytes / TOTAL_MIN_DIVISOR && bytes > limit_bytes / VICTIM_MIN_DIVISOR;
-    can_help.then_some(largest)
+/// Returns the fewest tenants that together retain `wanted_bytes`.
+fn heaviest_tenants(retained: &BTreeMap<Tenant, usize>, wanted_bytes: usize) -> BTreeSet<Tenant> {
+    let mut by_size: BinaryHeap<_> =
+        retained.iter().map(|(&tenant, &bytes)| (bytes, tenant)).collect();
+
+    let mut selected = BTreeSet::new();
+    let mut selected_bytes = 0;
+    while selected_bytes < wanted_bytes
+        && let Some((bytes, tenant)) = by_size.pop()
+    {
+        selected.insert(tenant);
+        selected_bytes += bytes;
+    }
+    selected
 }
 
 #[cfg(test)]
@@ -79,8 +94,10 @@ mod tests {
         Tenant::of_database(&position.to_string())
     }
 
-    fn next_second(shortage: &mut Shortage, retained: &[usize]) -> Option<Eviction> {
-        shortage.extend(SECOND, &(0..).map(tenant).zip(retained.iter().copied()).collect(), LIMIT)
+    /// Returns the evictions after another second with a shortage of 40 bytes.
+    fn next_second(shortage: &mut Shortage, retained: &[usize]) -> Vec<Eviction> {
+        let by_tenant = (0..).map(tenant).zip(retained.iter().copied()).collect();
+        shortage.extend(SECOND, &by_tenant, 40, LIMIT)
     }
 
     #[test]
@@ -89,9 +106,18 @@ mod tests {
         for (retained, victim, is_repeated) in
             [([70, 100], 1, false), ([70, 90], 1, true), ([70, 0], 0, false)]
         {
-            assert_eq!(next_second(&mut shortage, &retained), None);
+            assert_eq!(next_second(&mut shortage, &retained), []);
             let expected = Eviction { tenant: tenant(victim), is_repeated };
-            assert_eq!(next_second(&mut shortage, &retained), Some(expected));
+            assert_eq!(next_second(&mut shortage, &retained), [expected]);
+        }
+    }
+
+    #[test]
+    fn small_tenants_are_evicted_together() {
+        for (tenants, victims) in [(100, 10), (18, 2)] {
+            let mut shortage = Shortage::default();
+            next_second(&mut shortage, &vec![4; tenants]);
+            assert_eq!(next_second(&mut shortage, &vec![4; tenants]).len(), victims);
         }
     }
 
@@ -99,10 +125,9 @@ mod tests {
     fn shortage_with_another_cause_does_not_count() {
         let mut shortage = Shortage::default();
         for _ in 0..10 {
-            assert_eq!(next_second(&mut shortage, &[40, 20]), None);
-            assert_eq!(next_second(&mut shortage, &[7; 20]), None);
+            assert_eq!(next_second(&mut shortage, &[40, 20]), []);
         }
-        assert_eq!(next_second(&mut shortage, &[100]), None);
+        assert_eq!(next_second(&mut shortage, &[100]), []);
     }
 
     #[test]

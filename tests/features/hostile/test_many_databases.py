@@ -1,0 +1,130 @@
+"""Many databases together exhaust a limit that each of them obeys."""
+
+from __future__ import annotations
+
+import select
+import socket
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, suppress
+
+import pytest
+from attacker import encode, error_of, read_reply
+from bson import Int64
+from observers import LIMIT, TOLERATED_MIB, Bystander, memory_mib
+from operands import Document
+from test_listings import new_session
+from test_mechanisms import Client, spare_connections
+
+from harness.server import TEST_COMMANDS, Server
+from harness.waiting import eventually
+
+pytestmark = pytest.mark.tier2
+
+
+@pytest.fixture
+def server() -> Iterator[Server]:
+    with Server(*LIMIT, *TEST_COMMANDS, "--setParameter", "transactionLifetimeLimitSeconds=3600") as server:
+        yield server
+        assert memory_mib(server) <= TOLERATED_MIB
+
+
+@pytest.fixture
+def client(server: Server) -> Iterator[Client]:
+    with server.client(retryReads=False, retryWrites=False, maxPoolSize=None) as client:
+        yield client
+
+
+def create_databases(client: Client, count: int) -> list[str]:
+    databases = [f"hostile{number}" for number in range(count)]
+    for database in databases:
+        client[database].items.insert_many([{"_id": 0}, {"_id": 1}])
+    return databases
+
+
+def connect(server: Server, held: ExitStack) -> socket.socket:
+    """The kernel buffers little for the connection, so the server must keep its unread replies."""
+    connection = held.enter_context(socket.socket())
+    connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 2048)
+    connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, 1000)
+    connection.connect(("127.0.0.1", server.port))
+    return connection
+
+
+def repeat_until_refused(server: Server, database: str, command: Callable[[], Document]) -> None:
+    with socket.create_connection(("127.0.0.1", server.port)) as connection, connection.makefile("rb") as replies, suppress(ConnectionError):
+        while True:
+            connection.sendall(encode(command() | {"$db": database}))
+            if error_of(read_reply(replies)):
+                return
+
+
+def cursor_of(size: int) -> Callable[[], Document]:
+    return lambda: {"aggregate": "items", "pipeline": [{"$addFields": {"text": "x" * size}}], "cursor": {"batchSize": 0}}
+
+
+def new_transaction() -> Document:
+    return {"find": "items", "limit": 1, "lsid": new_session(), "txnNumber": Int64(1), "startTransaction": True, "autocommit": False}
+
+
+def new_sessions(count: int) -> Callable[[], Document]:
+    return lambda: {"refreshSessions": [new_session() for _ in range(count)]}
+
+
+HOARDS = {
+    "cursors": [cursor_of(500_000), cursor_of(10_000), cursor_of(1)],
+    "transactions": [new_transaction],
+    "sessions": [new_sessions(1000), new_sessions(1)],
+}
+
+
+@pytest.mark.parametrize("database_count", [10, 40])
+@pytest.mark.parametrize("kind", HOARDS)
+def test_greedy_databases_leave_a_share(server: Server, client: Client, kind: str, database_count: int) -> None:
+    for database in create_databases(client, database_count):
+        for command in HOARDS[kind]:
+            repeat_until_refused(server, database, command)
+
+    with server.client(retryReads=False, retryWrites=False) as new_client:
+        Bystander(new_client.bystander).work()
+
+
+@pytest.mark.parametrize("database_count", [4, 40])
+def test_unread_results_of_writes_leave_memory_for_others(server: Server, client: Client, database_count: int) -> None:
+    """The writes wait for a transaction, so they are admitted while no reply is unread."""
+    connections = 3000
+    databases = create_databases(client, database_count)
+    write = {"findAndModify": "items", "query": {"_id": 1}, "update": {"$inc": {"n": 1}}, "fields": {"result": {"$range": ["$_id", 40_000]}}}
+    bystander = Bystander(client.bystander)
+    assert spare_connections(client) > connections
+
+    def waiting_writes() -> int:
+        return len(client.admin.aggregate([{"$currentOp": {}}, {"$match": {"command.findAndModify": "items"}}]).to_list())
+
+    with ExitStack() as held:
+        replies = select.poll()
+        with client.start_session() as session, session.start_transaction():
+            for database in databases:
+                client[database].items.update_one({"_id": 1}, {"$inc": {"n": 1}}, session=session)
+            for database in databases * (connections // database_count):
+                connection = connect(server, held)
+                connection.sendall(encode(write | {"$db": database}))
+                replies.register(connection, select.POLLIN)
+            eventually(lambda: waiting_writes() + len(replies.poll(0)) == connections, "the writes to wait")
+
+        eventually(lambda: len(replies.poll(0)) == connections, "the replies")
+        bystander.work()
+
+
+def test_concurrent_updates_in_many_databases_are_not_cancelled(client: Client) -> None:
+    databases = [f"busy{number}" for number in range(50)]
+    for database in databases:
+        client[database].items.insert_many({"_id": number, "text": "x" * 250_000} for number in range(14))
+
+    def update(number: int) -> None:
+        for _ in range(10):
+            client[databases[number % 50]].items.update_one({"_id": number // 50}, {"$inc": {"n": 1}})
+
+    assert spare_connections(client) > 700
+    with ThreadPoolExecutor(700) as threads:
+        list(threads.map(update, range(700)))
