@@ -7,6 +7,7 @@ import socket
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
+from itertools import cycle
 
 import pytest
 from attacker import encode, error_of, read_reply
@@ -128,3 +129,25 @@ def test_concurrent_updates_in_many_databases_are_not_cancelled(client: Client) 
     assert spare_connections(client) > 700
     with ThreadPoolExecutor(700) as threads:
         list(threads.map(update, range(700)))
+
+
+@pytest.mark.parametrize("database_count", [20, 100])
+def test_waiting_updates_in_many_databases_obey_the_limit(server: Server, client: Client, database_count: int) -> None:
+    """Each update holds a copy of the document while it waits for the transaction."""
+    databases = create_databases(client, database_count)
+    update = {"update": "items", "updates": [{"q": {"_id": 1}, "u": {"$inc": {"n": 1}}}]}
+    bystander = Bystander(client.bystander)
+    assert spare_connections(client) > 4000
+
+    with client.start_session() as session, session.start_transaction(), ExitStack() as held:
+        for database in databases:
+            client[database].items.update_one({"_id": 1}, {"$set": {"text": "x" * 280_000}})
+        for database in databases:
+            client[database].items.update_one({"_id": 1}, {"$set": {"text": ""}}, session=session)
+
+        connections = [connect(server, held) for _ in range(4000)]
+        for connection, database in zip(connections, cycle(databases)):
+            connection.sendall(encode(update | {"$db": database}))
+
+        eventually(lambda: client.admin.command("serverStatus")["isolation"]["operationsCancelled"] > 2000, "the cancellations")
+        bystander.work()

@@ -107,7 +107,9 @@ impl MemoryConsumers {
     }
 
     fn is_heaviest(&self, tenant: Tenant) -> bool {
-        heaviest_tenant(&self.tenant_bytes.lock()) == Some(tenant)
+        let tenant_bytes = self.tenant_bytes.lock();
+        let heaviest = tenant_bytes.iter().max_by_key(|(_, bytes)| **bytes);
+        heaviest.is_some_and(|(heaviest, _)| *heaviest == tenant)
     }
 
     /// Returns how much the operations of other tenants use beyond those of `tenant`. Cancellations free that first.
@@ -131,11 +133,7 @@ impl MemoryConsumers {
         });
         let total: usize = running.iter().map(|measured| measured.bytes).sum();
         self.measured_bytes.store(total, Ordering::Relaxed);
-        let tenant_bytes = bytes_by_tenant(&running);
-        let heaviest = heaviest_tenant(&tenant_bytes);
-        let growing_tenant_bytes =
-            growing.and_then(|growing| tenant_bytes.get(&growing.tenant()).copied());
-        *self.tenant_bytes.lock() = tenant_bytes;
+        *self.tenant_bytes.lock() = bytes_by_tenant(&running);
 
         // Measure the process second. Otherwise memory that an earlier victim frees in between would
         // count as used, but no longer as ending.
@@ -144,18 +142,40 @@ impl MemoryConsumers {
             process.pressure() >= MemoryPressure::Spill || process.bytes_to_cancel(largest) > 0
         });
 
-        let process_excess = process.bytes_to_cancel(largest);
-        self.cancel_excess(running, total, process_excess);
+        self.cancel_excess(running, total, process.bytes_to_cancel(largest));
 
-        // Victims that are slow to end must not be replaced faster than they free their memory.
-        let Some(growing) = growing.filter(|growing| !growing.is_ending()) else { return };
-        let has_backlog = total - largest > self.bytes_max && heaviest == Some(growing.tenant());
-        let may_cancel = growing.memory_bytes() >= Some(LARGE_OPERATION_BYTES)
-            || growing_tenant_bytes > Some(self.bytes_max)
-            || (process_excess > 0 && growing_tenant_bytes > Some(self.negligible_bytes()));
-        if may_cancel && (has_backlog || process.pressure() == MemoryPressure::OverLimit) {
+        if let Some(growing) = growing
+            && !growing.is_ending()
+            && !self.may_grow(growing, process.pressure(), total - largest > self.bytes_max)
+        {
             self.cancel(growing);
         }
+    }
+
+    /// Returns whether an operation that has just allocated may continue. A waiting victim frees its memory only when it runs
+    /// again, which can be after thousands of new requests. During such a backlog, those must therefore end at once.
+    fn may_grow(
+        &self,
+        growing: &dyn MemoryConsumer,
+        pressure: MemoryPressure,
+        has_backlog: bool,
+    ) -> bool {
+        let is_large = growing.memory_bytes() >= Some(LARGE_OPERATION_BYTES);
+        let own_bytes = self.tenant_bytes.lock().get(&growing.tenant()).copied().unwrap_or(0);
+        if pressure == MemoryPressure::OverLimit
+            && (is_large || own_bytes > self.negligible_bytes())
+        {
+            return false;
+        }
+
+        let is_spared =
+            !is_large && own_bytes <= self.bytes_max && pressure < MemoryPressure::Spill;
+        !has_backlog || is_spared || self.is_within_fair_share(growing.tenant())
+    }
+
+    /// Max-min fairness: returns whether the operations would fit if no tenant used more than this one.
+    fn is_within_fair_share(&self, tenant: Tenant) -> bool {
+        self.bytes() - self.preemptible_bytes(tenant) <= self.bytes_max
     }
 
     /// Cancels operations until the rest fit their limit, and `process_excess` bytes will be freed.
@@ -203,14 +223,10 @@ fn bytes_by_tenant(running: &[Measurement]) -> BTreeMap<Tenant, usize> {
     tenant_bytes
 }
 
-/// Returns the tenant that would lose the next operation.
-fn heaviest_tenant(tenant_bytes: &BTreeMap<Tenant, usize>) -> Option<Tenant> {
-    tenant_bytes.iter().max_by_key(|(_, bytes)| **bytes).map(|(tenant, _)| *tenant)
-}
-
 /// Orders operations so that each is the largest of the tenant that uses most without the earlier ones.
 fn cancellation_order(mut running: Vec<Measurement>) -> Vec<Candidate> {
-    running.sort_unstable_by_key(|measured| measured.bytes);
+    // Of equal operations, the newest goes first. It has done the least work, and is usually running, so it ends at once.
+    running.sort_by_key(|measured| measured.bytes);
 
     let mut running_totals = BTreeMap::<Tenant, usize>::new();
     let mut candidates = Vec::with_capacity(running.len());
@@ -228,7 +244,7 @@ fn cancellation_order(mut running: Vec<Measurement>) -> Vec<Candidate> {
 pub(crate) mod tests {
     use super::{MemoryConsumer, MemoryConsumers};
     use crate::process::tests::measured;
-    use crate::{MemoryPressure, ProcessMemory, Tenant};
+    use crate::{ProcessMemory, Tenant};
     use std::sync::Arc;
     use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -304,8 +320,10 @@ pub(crate) mod tests {
         assert_eq!(victims(&ProcessMemory::unlimited(), &sizes), [22]);
     }
 
-    /// Returns how many of 400 operations of 512 KiB in this many databases are cancelled, beside a larger one.
-    fn small_victims(process: &ProcessMemory, databases: usize) -> usize {
+    /// Starts 400 operations of 512 KiB in this many databases, beside a larger one. Returns how many are cancelled. With
+    /// `each_grows`, each checks the limit when it starts, and no victim frees its memory.
+    fn small_victims(used_mib: usize, databases: usize, each_grows: bool) -> usize {
+        let process = measured(1000 * MIB, used_mib * MIB, 0);
         let consumers = MemoryConsumers::new(100 * MIB);
         let bystander = start_operations(&consumers, &[("bystander", 2)]);
         let mut small = Vec::new();
@@ -314,27 +332,31 @@ pub(crate) mod tests {
             let operation =
                 Arc::new(FakeOperation { database, bytes: MIB / 2, is_cancelled: false.into() });
             consumers.register(Arc::<FakeOperation>::downgrade(&operation));
+            if each_grows {
+                consumers.enforce(&process, Some(operation.as_ref()));
+            }
             small.push(operation);
         }
 
-        consumers.enforce(process, Some(bystander[0].as_ref()));
+        consumers.enforce(&process, Some(bystander[0].as_ref()));
         assert!(!bystander[0].is_ending());
-
-        if databases > 1 && process.pressure() < MemoryPressure::Cancel {
-            small.iter().for_each(|growing| consumers.enforce(process, Some(growing.as_ref())));
-        }
         small.iter().filter(|operation| operation.is_ending()).count()
     }
 
     #[test]
-    fn small_operations_of_many_tenants_are_cancelled_only_for_the_process() {
-        assert_eq!(small_victims(&measured(1000 * MIB, 890 * MIB, 0), 40), 0);
-        assert_eq!(small_victims(&measured(1000 * MIB, 930 * MIB, 0), 40), 60);
+    fn small_operations_of_many_tenants_are_cancelled_only_near_the_process_limit() {
+        assert_eq!(small_victims(840, 40, true), 0);
+        assert_eq!(small_victims(930, 40, false), 60);
+    }
+
+    #[test]
+    fn small_operations_of_many_tenants_stop_growing_under_pressure() {
+        assert_eq!(small_victims(860, 40, true), 200);
     }
 
     #[test]
     fn small_operations_of_one_tenant_obey_the_limit() {
-        assert_eq!(small_victims(&ProcessMemory::unlimited(), 1), 200);
+        assert_eq!(small_victims(500, 1, false), 200);
     }
 
     #[test]
