@@ -5,17 +5,16 @@ from __future__ import annotations
 import select
 import socket
 from collections.abc import Callable, Iterator
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from itertools import cycle
 
 import pytest
 from attacker import encode, error_of, read_reply
 from bson import Int64
-from observers import LIMIT, TOLERATED_MIB, Bystander, memory_mib
+from observers import LIMIT, MIB, TOLERATED_MIB, Bystander, memory_mib
 from operands import Document
 from test_listings import new_session
-from test_mechanisms import Client, spare_connections
+from test_mechanisms import Client, isolation, spare_connections
 
 from harness.server import TEST_COMMANDS, Server
 from harness.waiting import eventually
@@ -117,27 +116,12 @@ def test_unread_results_of_writes_leave_memory_for_others(server: Server, client
         bystander.work()
 
 
-def test_concurrent_updates_in_many_databases_are_not_cancelled(client: Client) -> None:
-    databases = [f"busy{number}" for number in range(50)]
-    for database in databases:
-        client[database].items.insert_many({"_id": number, "text": "x" * 250_000} for number in range(14))
-
-    def update(number: int) -> None:
-        for _ in range(10):
-            client[databases[number % 50]].items.update_one({"_id": number // 50}, {"$inc": {"n": 1}})
-
-    assert spare_connections(client) > 700
-    with ThreadPoolExecutor(700) as threads:
-        list(threads.map(update, range(700)))
-
-
-@pytest.mark.parametrize("database_count", [20, 100])
-def test_waiting_updates_in_many_databases_obey_the_limit(server: Server, client: Client, database_count: int) -> None:
-    """Each update holds a copy of the document while it waits for the transaction."""
+@contextmanager
+def waiting_updates(server: Server, client: Client, database_count: int, count: int) -> Iterator[None]:
+    """Each update holds a document of 280 KB while it waits for a transaction."""
     databases = create_databases(client, database_count)
     update = {"update": "items", "updates": [{"q": {"_id": 1}, "u": {"$inc": {"n": 1}}}]}
-    bystander = Bystander(client.bystander)
-    assert spare_connections(client) > 4000
+    assert spare_connections(client) > count
 
     with client.start_session() as session, session.start_transaction(), ExitStack() as held:
         for database in databases:
@@ -145,9 +129,21 @@ def test_waiting_updates_in_many_databases_obey_the_limit(server: Server, client
         for database in databases:
             client[database].items.update_one({"_id": 1}, {"$set": {"text": ""}}, session=session)
 
-        connections = [connect(server, held) for _ in range(4000)]
+        connections = [connect(server, held) for _ in range(count)]
         for connection, database in zip(connections, cycle(databases)):
             connection.sendall(encode(update | {"$db": database}))
+        yield
 
-        eventually(lambda: client.admin.command("serverStatus")["isolation"]["operationsCancelled"] > 2000, "the cancellations")
+
+def test_small_updates_in_many_databases_may_exceed_the_share_of_requests(server: Server, client: Client) -> None:
+    with waiting_updates(server, client, database_count=50, count=800):
+        eventually(lambda: isolation(client)["operationMemoryBytes"] > 190 * MIB or isolation(client)["operationsCancelled"], "the updates")
+        assert isolation(client)["operationsCancelled"] == 0
+
+
+@pytest.mark.parametrize("database_count", [20, 100])
+def test_small_updates_in_many_databases_obey_the_limit(server: Server, client: Client, database_count: int) -> None:
+    bystander = Bystander(client.bystander)
+    with waiting_updates(server, client, database_count, count=4000):
+        eventually(lambda: isolation(client)["operationsCancelled"] > 2000, "the cancellations")
         bystander.work()
