@@ -21,5 +21,5 @@ pub use account::{
     ExternalMemory, MemoryAccount, clear_overrun, has_allocated_step, start_step, unattributed,
 };
 pub use overrun::{OverrunPolicy, infallible};
-pub use samples::{FragmentationScan, ScanScope};
+pub use samples::{FragmentationScan, ScanScope, disown};
 pub use tracking::TrackingAllocator;

@@ -20,6 +20,8 @@ type OccupancyQuery = unsafe fn(usize) -> SlabOccupancy;
 
 struct Sample {
     owner: MemoryAccount,
+    /// The memory that the sample stands for.
+    bytes: usize,
     occupancy: OccupancyQuery,
     /// The fragmentation for which the owner is charged.
     pinned_bytes: usize,
@@ -63,9 +65,10 @@ pub(crate) fn is_sampled(address: usize, size: usize) -> bool {
 #[cold]
 pub(crate) fn insert(address: usize, size: usize, occupancy: OccupancyQuery) {
     let Some(owner) = MemoryAccount::current() else { return };
+    let bytes = size.max(PERIOD_BYTES);
     Shard::of(address).update(|samples| {
-        owner.add(size.max(PERIOD_BYTES));
-        samples.insert(address, Sample { owner, occupancy, pinned_bytes: 0 })
+        owner.add(bytes);
+        samples.insert(address, Sample { owner, bytes, occupancy, pinned_bytes: 0 })
     });
 }
 
@@ -76,13 +79,19 @@ pub(crate) fn is_in_table() -> bool {
 
 /// Credits a sampled allocation to its owner. Call it before the allocation is freed.
 #[cold]
-pub(crate) fn remove(address: usize, size: usize) {
+pub(crate) fn remove(address: usize) {
     // The owner is dropped outside the lock, because its own allocation may be in the table.
     let removed = Shard::of(address).update(|samples| samples.remove(&address));
     if let Some(mut sample) = removed.flatten() {
         sample.set_pinned_bytes(0);
-        sample.owner.subtract(size.max(PERIOD_BYTES));
+        sample.owner.subtract(sample.bytes);
     }
+}
+
+/// Stops charging any account for `buffer`, which must begin its allocation. Use it when a shared cache that has its
+/// own limit takes over a buffer.
+pub fn disown(buffer: &[u8]) {
+    remove(buffer.as_ptr().addr());
 }
 
 impl Shard {

@@ -21,7 +21,7 @@ fn track<A: SlabAllocator>(pointer: *mut u8, size: usize) -> *mut u8 {
 #[inline]
 fn untrack(pointer: *mut u8, size: usize) {
     if samples::is_sampled(pointer.addr(), size) {
-        samples::remove(pointer.addr(), size);
+        samples::remove(pointer.addr());
     }
 }
 

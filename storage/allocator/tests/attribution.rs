@@ -1,7 +1,7 @@
 //! Compares the accounts with the sizes that the tests allocate.
 
 use quire_allocator::{
-    MemoryAccount, TrackingAllocator, has_allocated_step, start_step, unattributed,
+    MemoryAccount, TrackingAllocator, disown, has_allocated_step, start_step, unattributed,
 };
 use std::alloc::System;
 use std::hint::black_box;
@@ -71,6 +71,17 @@ fn only_the_innermost_account_is_charged() {
     });
 
     assert_eq!((inner.bytes(), outer.bytes()), (MIB, 4 * MIB));
+}
+
+#[test]
+fn disowned_buffer_is_credited_once() {
+    let account = MemoryAccount::default();
+    let [shared, _own] = account.enter(|| [vec![0_u8; MIB], vec![0_u8; 2 * MIB]].map(black_box));
+
+    disown(&shared[..10]);
+    assert_eq!(account.bytes(), 2 * MIB);
+    drop(shared);
+    assert_eq!(account.bytes(), 2 * MIB);
 }
 
 #[test]

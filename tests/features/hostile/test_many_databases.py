@@ -13,8 +13,10 @@ from attacker import encode, error_of, read_reply
 from bson import Int64
 from observers import LIMIT, MIB, TOLERATED_MIB, Bystander, memory_mib
 from operands import Document
+from test_combined_memory import leak_up_to
 from test_listings import new_session
 from test_mechanisms import Client, isolation, spare_connections
+from test_retained_memory import evictions
 
 from harness.server import TEST_COMMANDS, Server
 from harness.waiting import eventually
@@ -114,6 +116,22 @@ def test_unread_results_of_writes_leave_memory_for_others(server: Server, client
 
         eventually(lambda: len(replies.poll(0)) == connections, "the replies")
         bystander.work()
+
+
+def test_shortage_evicts_small_databases_but_not_a_recent_writer(server: Server, client: Client) -> None:
+    """The cache of recent log entries holds more of the bystander's data than any other database retains."""
+    for database in create_databases(client, 40):
+        for _ in range(15):
+            client[database].command(cursor_of(200_000)())
+    bystander = Bystander(client.bystander)
+    cursor = bystander.items.find(batch_size=2)
+    next(cursor)
+    for _ in range(150):
+        client.bystander.large.insert_one({"text": "x" * 100_000})
+
+    leak_up_to(client, 430)
+    eventually(lambda: evictions(server) > 1, "the evictions")
+    assert len(list(cursor)) == Bystander.DOCUMENTS - 1
 
 
 @contextmanager

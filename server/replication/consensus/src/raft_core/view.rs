@@ -5,6 +5,7 @@
 
 use super::convert;
 use crate::Membership;
+use quire_allocator::disown;
 use quire_log::{AppliedPosition, Entry, HardState, LogError, LogIndex, LogStore, Timestamp};
 use raft::eraftpb::{self, ConfState, Snapshot};
 use raft::{GetEntriesContext, RaftState, Storage, StorageError};
@@ -76,6 +77,8 @@ impl LogView {
             self.recent_bytes = 0;
         }
         for entry in entries {
+            // The writer cannot free a cached entry, so it must not be evicted for it.
+            disown(&entry.payload);
             self.recent_bytes += entry.payload.len();
             self.recent.push_back(entry);
         }
