@@ -68,3 +68,30 @@ impl ReplyMemory {
         MemoryCharge::new(budget, MemoryUser::Replies).reject()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::ReplyMemory;
+    use quire_memory::{MemoryBudget, Tenant};
+    use std::sync::Arc;
+
+    const MIB: usize = 1 << 20;
+
+    #[test]
+    fn only_writes_exceed_the_share_and_only_up_to_twice_the_budget() {
+        let budget = Arc::new(MemoryBudget::new(10 * MIB));
+        let unread_replies = |database: &str, has_written: bool| {
+            let next_reply = |_| {
+                let mut reply = ReplyMemory::default();
+                reply.account(MIB, &budget, has_written).ok().map(|()| reply)
+            };
+            Tenant::of_database(database).enter(|| Vec::from_iter((0..100).map_while(next_reply)))
+        };
+
+        assert_eq!(unread_replies("hostile", false).len(), 10);
+
+        let hostile = unread_replies("hostile", true);
+        assert_eq!(hostile.len(), 21, "the last reply may cross the bound");
+        assert_eq!(unread_replies("bystander", true).len(), 2);
+    }
+}
