@@ -7,17 +7,19 @@ import random
 import time
 from collections.abc import Iterator
 from contextlib import suppress
-from itertools import product
+from itertools import count, product
 
 import pytest
-from observers import LIMIT, TOLERATED_MIB, Bystander, memory_mib, status_mib
+from observers import LIMIT, MIB, TOLERATED_MIB, Bystander, memory_mib, status_mib
 from operands import Document
+from pymongo import WriteConcern
 from pymongo.command_cursor import CommandCursor
 from pymongo.database import Database
 from pymongo.errors import OperationFailure, PyMongoError
 from test_retained_memory import evictions, excluding
 
-from harness.server import Server
+from harness.fail_points import configure
+from harness.server import TEST_COMMANDS, Server
 from harness.waiting import eventually
 
 pytestmark = pytest.mark.tier2
@@ -35,7 +37,7 @@ def slots(size: int) -> int:
 
 @pytest.fixture
 def server() -> Iterator[Server]:
-    with Server(*LIMIT) as server:
+    with Server(*LIMIT, *TEST_COMMANDS, "--setParameter", "ttlMonitorSleepSecs=1") as server:
         yield server
         assert memory_mib(server) <= TOLERATED_MIB
 
@@ -90,6 +92,41 @@ def test_cursors_cannot_scatter_the_catalog(server: Server, db: Database) -> Non
     for size in SIZES[:7]:
         fragment(size)
     eventually(lambda: status_mib(server.pid, "RssAnon") < 100, "the memory of the cursors is free")
+
+
+def scatter_log_entries(db: Database) -> None:
+    """Cursors leave a free slot in each slab, and log entries of that size take it."""
+    entry_overhead = 140
+    log = db.create_collection("log").with_options(write_concern=WriteConcern(w=0))
+    ids = count()
+
+    for size in [448, 320, 896, 640, 1792, 1280]:
+        strings = 8_000_000 // size
+        fillers = []
+        for _ in range(12):
+            fillers.append(open_cursor(db, size, [number if number % slots(size) else 0 for number in range(strings)]))
+            for _ in range(strings // slots(size)):
+                log.insert_one({"_id": next(ids), "t": "x" * (size - entry_overhead)})
+        db.command("killCursors", "items", cursors=fillers)
+
+
+def test_cached_log_entries_pin_little(server: Server, db: Database) -> None:
+    scatter_log_entries(db)
+    eventually(lambda: status_mib(server.pid, "RssAnon") < 120, "the memory of the cursors is free")
+
+
+def test_cache_of_change_streams_is_freed_under_pressure(server: Server, db: Database) -> None:
+    with db.client.other.items.watch() as stream:
+        scatter_log_entries(db)
+
+        # The leak takes the server above 75 % of its limit only together with the pinned memory.
+        configure(db.client, "quireTask", {"times": 4}, {"task": "ttl", "leakBytes": 64 * MIB})
+        db.client.admin.command("waitForFailPoint", "quireTask", timesEntered=4, maxTimeMS=60_000)
+
+        # The fail point counts an entry before it allocates.
+        time.sleep(1)
+        eventually(lambda: status_mib(server.pid, "VmRSS") < 384, "the pinned memory is free")
+        assert stream.try_next() is None
 
 
 def wildcard(name: str, size: int, paths: int) -> Document:

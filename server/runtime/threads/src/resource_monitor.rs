@@ -79,6 +79,9 @@ impl MemoryMonitor {
             self.server.groups().replicated().documents.limit_caches(cache_bytes);
             self.cache_bytes = cache_bytes;
         }
+        if process.pressure() >= MemoryPressure::ShrinkCaches {
+            self.server.changes().shrink_cache();
+        }
 
         let is_short = process.pressure() >= MemoryPressure::Spill
             || !self.server.operations().suspensions.for_memory.is_empty();

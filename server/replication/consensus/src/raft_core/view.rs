@@ -17,6 +17,9 @@ use std::sync::Arc;
 /// Size limit of the cache of recent entries.
 const RECENT_BYTES_MAX: usize = 16 << 20;
 
+/// Each cached entry can pin a slab of up to 28 KiB, for which no database is charged.
+const RECENT_ENTRIES_MAX: usize = 1024;
+
 const READ_BYTES_MAX: usize = 4 << 20;
 
 pub(super) struct LogView {
@@ -82,10 +85,14 @@ impl LogView {
             self.recent_bytes += entry.payload.len();
             self.recent.push_back(entry);
         }
-        while self.recent_bytes > RECENT_BYTES_MAX && self.recent.len() > 1 {
+        while self.is_cache_overfull() && self.recent.len() > 1 {
             let oldest = self.recent.pop_front();
             self.recent_bytes -= oldest.map_or(0, |entry| entry.payload.len());
         }
+    }
+
+    fn is_cache_overfull(&self) -> bool {
+        self.recent_bytes > RECENT_BYTES_MAX || self.recent.len() > RECENT_ENTRIES_MAX
     }
 
     /// Returns the timestamp of entry `index`, or zero if the entry has been purged from the log.
