@@ -135,21 +135,25 @@ def test_shortage_evicts_small_databases_but_not_a_recent_writer(server: Server,
 
 
 @contextmanager
-def waiting_updates(server: Server, client: Client, database_count: int, count: int) -> Iterator[None]:
-    """Each update holds a document of 280 KB while it waits for a transaction."""
+def waiting_updates(server: Server, client: Client, database_count: int, count: int, readers: int = 0) -> Iterator[None]:
+    """Each update holds a document of 280 KB while it waits for a transaction. Then each reader leaves a reply of 66 KB unread."""
     databases = create_databases(client, database_count)
     update = {"update": "items", "updates": [{"q": {"_id": 1}, "u": {"$inc": {"n": 1}}}]}
-    assert spare_connections(client) > count
+    read = {"find": "items", "filter": {"_id": 0}}
+    assert spare_connections(client) > count + readers
 
     with client.start_session() as session, session.start_transaction(), ExitStack() as held:
         for database in databases:
+            client[database].items.update_one({"_id": 0}, {"$set": {"text": "x" * 66_000}})
             client[database].items.update_one({"_id": 1}, {"$set": {"text": "x" * 280_000}})
         for database in databases:
             client[database].items.update_one({"_id": 1}, {"$set": {"text": ""}}, session=session)
 
-        connections = [connect(server, held) for _ in range(count)]
-        for connection, database in zip(connections, cycle(databases)):
+        connections = [connect(server, held) for _ in range(count + readers)]
+        for connection, database in zip(connections[:count], cycle(databases)):
             connection.sendall(encode(update | {"$db": database}))
+        for connection, database in zip(connections[count:], cycle(databases)):
+            connection.sendall(encode(read | {"$db": database}) * 3)
         yield
 
 
@@ -164,4 +168,12 @@ def test_small_updates_in_many_databases_obey_the_limit(server: Server, client: 
     bystander = Bystander(client.bystander)
     with waiting_updates(server, client, database_count, count=4000):
         eventually(lambda: isolation(client)["operationsCancelled"] > 2000, "the cancellations")
+        bystander.work()
+
+
+def test_cancelled_updates_do_not_wait_behind_new_requests(server: Server, client: Client) -> None:
+    """The updates fit when they start. They must then free their memory as fast as the replies take it."""
+    bystander = Bystander(client.bystander)
+    with waiting_updates(server, client, database_count=2, count=900, readers=3400):
+        eventually(lambda: isolation(client)["operationsCancelled"] > 300 and isolation(client)["operationMemoryBytes"] < 200 * MIB, "the cancellations")
         bystander.work()

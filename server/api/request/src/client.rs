@@ -63,6 +63,7 @@ pub struct Client {
     internal: AtomicBool,
     member_link: AtomicBool,
     overdrawn_since: Mutex<Option<Instant>>,
+    cancelled_operation: AtomicBool,
     /// Whether the client has performed a write on this member.
     wrote: AtomicBool,
     /// Outcome of the client's last command, stored only when emulating a MongoDB version that has
@@ -94,6 +95,7 @@ impl Client {
             internal: AtomicBool::new(false),
             member_link: AtomicBool::new(false),
             overdrawn_since: Mutex::default(),
+            cancelled_operation: AtomicBool::new(false),
             wrote: AtomicBool::new(false),
             outcome: Mutex::default(),
         }
@@ -286,6 +288,15 @@ impl Client {
     /// Returns for how long the current message has been allowed to exceed its tenant's share of memory, if it is.
     pub fn overdraft_age(&self) -> Option<Duration> {
         self.overdrawn_since.lock().map(|since| since.elapsed())
+    }
+
+    pub fn note_cancelled_operation(&self, is_cancelled: bool) {
+        self.cancelled_operation.store(is_cancelled, Ordering::Relaxed);
+    }
+
+    /// Returns whether the client's operation was cancelled by the memory limit, and has yet to free its memory.
+    pub fn has_cancelled_operation(&self) -> bool {
+        self.cancelled_operation.load(Ordering::Relaxed)
     }
 
     pub fn note_written(&self) {

@@ -194,8 +194,16 @@ fn all_but_one(workers: usize) -> usize {
 /// Waits for a permit, unless the client leaves.
 async fn wait_in(queue: &FairSemaphore, client: &Client) -> Result<FairPermit, Abandoned> {
     let mut queued = queue.acquire_for(client.last_tenant(), queue_of(client));
+    let mut granted = poll_fn(|cx| {
+        // The memory of a cancelled operation counts as free, so it must not stay allocated during thousands of steps.
+        if client.has_cancelled_operation() {
+            queued.move_to_front();
+        }
+        Pin::new(&mut queued).poll(cx)
+    });
+
     let permit = loop {
-        match timeout(HANG_UP_POLL, &mut queued).await {
+        match timeout(HANG_UP_POLL, &mut granted).await {
             Ok(permit) => break permit,
             Err(_) if client.try_continue() => {}
             Err(_) => return Err(Abandoned),
@@ -462,6 +470,29 @@ mod tests {
         let task = pin!(task(&admission, &client));
         let mut admitted = pin!(admission.run(&client, task));
         (0..10).any(|_| admitted.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_ready())
+    }
+
+    #[test]
+    fn cancelled_operation_overtakes_its_tenants_queue() {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
+        let _timers = runtime.enter();
+        let admission = WorkerAdmission::new(0);
+        let _earlier = admission.turns.acquire(HOSTILE);
+        congest(&admission, HOSTILE);
+
+        let client = Client::new(1, None);
+        let task = pin!(async {});
+        let mut admitted = pin!(admission.run(&client, task));
+        let mut finishes = || {
+            let mut context = Context::from_waker(Waker::noop());
+            (0..10).any(|_| admitted.as_mut().poll(&mut context).is_ready())
+        };
+        assert!(!finishes());
+
+        client.note_cancelled_operation(true);
+        assert!(!finishes(), "the tenant must still wait for its turn");
+        admission.set_spare_turns(1);
+        assert!(finishes());
     }
 
     #[test]

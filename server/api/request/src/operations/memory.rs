@@ -107,6 +107,7 @@ impl Operation {
     /// Removes a finished operation from the total, so that the next one does not spill because of it.
     pub(super) fn release_memory(&self) {
         self.is_finished.store(true, Ordering::Relaxed);
+        self.client.note_cancelled_operation(false);
         if let Some(budget) = self.memory.as_ref().filter(|_| self.registration.is_completed()) {
             budget.enforce(None);
         }
@@ -149,6 +150,7 @@ impl MemoryConsumer for Operation {
                 "Cancelled an operation to stay within the memory limit"
             );
         }
+        self.client.note_cancelled_operation(true);
         self.stop(Stop::OutOfMemory);
     }
 }
