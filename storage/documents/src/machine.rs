@@ -344,6 +344,10 @@ impl Documents {
         self.recent_blocks.bytes()
     }
 
+    pub fn clear_time_series_cache(&self) {
+        self.recent_blocks.clear();
+    }
+
     pub fn engine_stats(&self) -> EngineStats {
         self.engine.stats()
     }

@@ -7,6 +7,7 @@ import random
 import time
 from collections.abc import Iterator
 from contextlib import suppress
+from datetime import UTC, datetime, timedelta
 from itertools import count, product
 
 import pytest
@@ -29,6 +30,8 @@ SIZES = [448, 320, 224, 160, 112, 80, 896, 192, 96, 48, 640, 384, 64, 128, 256, 
 
 # The length and the terminator of a BSON string.
 STRING_OVERHEAD = 5
+
+SPARSE_BYTES = 8_000_000
 
 
 def slots(size: int) -> int:
@@ -94,18 +97,22 @@ def test_cursors_cannot_scatter_the_catalog(server: Server, db: Database) -> Non
     eventually(lambda: status_mib(server.pid, "RssAnon") < 100, "the memory of the cursors is free")
 
 
+def open_sparse_cursor(db: Database, size: int) -> int:
+    """The cursor leaves one free slot in each of its slabs."""
+    return open_cursor(db, size, [number if number % slots(size) else 0 for number in range(SPARSE_BYTES // size)])
+
+
 def scatter_log_entries(db: Database) -> None:
-    """Cursors leave a free slot in each slab, and log entries of that size take it."""
+    """Writes log entries that take the free slots of cursors."""
     entry_overhead = 140
     log = db.create_collection("log").with_options(write_concern=WriteConcern(w=0))
     ids = count()
 
     for size in [448, 320, 896, 640, 1792, 1280]:
-        strings = 8_000_000 // size
         fillers = []
         for _ in range(12):
-            fillers.append(open_cursor(db, size, [number if number % slots(size) else 0 for number in range(strings)]))
-            for _ in range(strings // slots(size)):
+            fillers.append(open_sparse_cursor(db, size))
+            for _ in range(SPARSE_BYTES // size // slots(size)):
                 log.insert_one({"_id": next(ids), "t": "x" * (size - entry_overhead)})
         db.command("killCursors", "items", cursors=fillers)
 
@@ -115,18 +122,44 @@ def test_cached_log_entries_pin_little(server: Server, db: Database) -> None:
     eventually(lambda: status_mib(server.pid, "RssAnon") < 120, "the memory of the cursors is free")
 
 
-def test_cache_of_change_streams_is_freed_under_pressure(server: Server, db: Database) -> None:
+def assert_freed_in_a_shortage(server: Server, db: Database) -> None:
+    """Leaks memory that takes the server above 80 % of its limit only together with the pinned memory."""
+    configure(db.client, "quireTask", {"times": 5}, {"task": "ttl", "leakBytes": 56 * MIB})
+    db.client.admin.command("waitForFailPoint", "quireTask", timesEntered=5, maxTimeMS=60_000)
+
+    # The fail point counts an entry before it allocates.
+    time.sleep(1)
+    eventually(lambda: status_mib(server.pid, "VmRSS") < 410, "the pinned memory is free")
+    assert not evictions(server)
+
+
+def test_cache_of_change_streams_is_cleared_in_a_shortage(server: Server, db: Database) -> None:
     with db.client.other.items.watch() as stream:
         scatter_log_entries(db)
-
-        # The leak takes the server above 75 % of its limit only together with the pinned memory.
-        configure(db.client, "quireTask", {"times": 4}, {"task": "ttl", "leakBytes": 64 * MIB})
-        db.client.admin.command("waitForFailPoint", "quireTask", timesEntered=4, maxTimeMS=60_000)
-
-        # The fail point counts an entry before it allocates.
-        time.sleep(1)
-        eventually(lambda: status_mib(server.pid, "VmRSS") < 384, "the pinned memory is free")
+        assert_freed_in_a_shortage(server, db)
         assert stream.try_next() is None
+
+
+def scatter_time_series_blocks(db: Database, size: int, series_per_cursor: int) -> None:
+    """Reads blocks whose decoded columns take the free slots of cursors."""
+    cursors = 14
+    start = datetime(2026, 1, 1, tzinfo=UTC)
+    times = [start + timedelta(seconds=second) for second in range(size // 24)]
+    readings = db.create_collection(f"readings{size}", timeseries={"timeField": "t", "metaField": "m"})
+    readings.insert_many({"_id": 0, "t": moment, "m": series} for series in range(cursors * series_per_cursor) for moment in times)
+
+    fillers, series = [], count()
+    for _ in range(cursors):
+        fillers.append(open_sparse_cursor(db, size))
+        for _ in range(series_per_cursor):
+            assert len(readings.find({"m": next(series)}).to_list()) == len(times)
+    db.command("killCursors", "items", cursors=fillers)
+
+
+def test_cache_of_time_series_blocks_is_cleared_in_a_shortage(server: Server, db: Database) -> None:
+    scatter_time_series_blocks(db, size=896, series_per_cursor=111)
+    scatter_time_series_blocks(db, size=448, series_per_cursor=198)
+    assert_freed_in_a_shortage(server, db)
 
 
 def wildcard(name: str, size: int, paths: int) -> Document:

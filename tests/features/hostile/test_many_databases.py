@@ -171,9 +171,22 @@ def test_small_updates_in_many_databases_obey_the_limit(server: Server, client: 
         bystander.work()
 
 
+def wait_until_updates_give_way(client: Client) -> None:
+    def has_given_way() -> bool:
+        status = isolation(client)
+        return status["operationsCancelled"] > 300 and status["operationMemoryBytes"] < 200 * MIB
+
+    eventually(has_given_way, "the cancellations")
+
+
 def test_cancelled_updates_do_not_wait_behind_new_requests(server: Server, client: Client) -> None:
     """The updates fit when they start. They must then free their memory as fast as the replies take it."""
     bystander = Bystander(client.bystander)
     with waiting_updates(server, client, database_count=2, count=900, readers=3400):
-        eventually(lambda: isolation(client)["operationsCancelled"] > 300 and isolation(client)["operationMemoryBytes"] < 200 * MIB, "the cancellations")
+        wait_until_updates_give_way(client)
         bystander.work()
+
+
+def test_cancelled_updates_do_not_wait_behind_databases_that_use_little_cpu(server: Server, client: Client) -> None:
+    with waiting_updates(server, client, database_count=900, count=900, readers=3400):
+        wait_until_updates_give_way(client)

@@ -35,9 +35,6 @@ const READ_BYTES: usize = 256 << 10;
 /// Capacity of the entry cache. The newest entry is cached even if it exceeds this.
 const RECENT_BYTES_MAX: usize = 16 << 20;
 
-/// The number of entries that the cache keeps under memory pressure.
-const SHRUNK_ENTRIES: usize = 256;
-
 /// Maximum size of a cached change event, and the size charged per cached change. Each stream
 /// rebuilds larger events, which costs little more than a copy.
 const RECENT_EVENT_BYTES: usize = 2 << 10;
@@ -195,12 +192,11 @@ impl ChangeFeed {
         }
     }
 
-    /// Evicts all but the newest entries, because each can pin many times its size in the heap. Does nothing while
-    /// the cache is being filled, so that the caller never waits for the disk.
-    pub fn shrink_cache(&self) {
-        let Some(mut recent) = self.recent.try_lock() else { return };
-        while recent.entries.len() > SHRUNK_ENTRIES {
-            recent.evict_oldest();
+    /// Clears the caches, except one that is being filled, so that the caller never waits for the disk.
+    pub fn try_clear_caches(&self) {
+        for cache in [&self.recent, &self.parts] {
+            // The entries are freed outside the lock.
+            let _evicted = cache.try_lock().map(|mut entries| std::mem::take(&mut *entries));
         }
     }
 
@@ -329,13 +325,10 @@ impl RecentEntries {
             self.entries.push_back(entry.clone());
         }
         // Never evict the newest entry: every stream is about to read it.
-        while self.bytes > RECENT_BYTES_MAX && self.entries.len() > 1 {
-            self.evict_oldest();
-        }
-    }
-
-    fn evict_oldest(&mut self) {
-        if let Some(oldest) = self.entries.pop_front() {
+        while self.bytes > RECENT_BYTES_MAX
+            && self.entries.len() > 1
+            && let Some(oldest) = self.entries.pop_front()
+        {
             self.bytes = self.bytes.saturating_sub(oldest.weight());
         }
     }

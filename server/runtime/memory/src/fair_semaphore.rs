@@ -278,20 +278,6 @@ impl Drop for FairPermit {
 /// A place in the queue of a [`FairSemaphore`].
 pub struct PendingPermit(Option<FairPermit>);
 
-impl PendingPermit {
-    /// Moves the request ahead of its tenant's ordinary ones, as if [`FairSemaphore::acquire_first`] had made it.
-    pub fn move_to_front(&mut self) {
-        if let Some(request) = &mut self.0
-            && let QueuePosition::Back(number) = request.position
-            && let Some(queue) = request.semaphore.0.lock().tenants.get_mut(&request.tenant)
-            && let Some(waker) = queue.waiting.remove(&request.position)
-        {
-            request.position = QueuePosition::Front(number);
-            queue.waiting.insert(request.position, waker);
-        }
-    }
-}
-
 impl Future for PendingPermit {
     type Output = FairPermit;
 

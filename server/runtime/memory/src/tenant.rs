@@ -9,7 +9,7 @@ thread_local! {
 }
 
 /// The predefined tenants have the numbers below this one. All others are hashes.
-const PREDEFINED_COUNT: usize = 4;
+const PREDEFINED_COUNT: usize = 5;
 
 /// A database, or a client that acts for none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -28,6 +28,10 @@ impl Tenant {
     /// Connections before their first request, and during the handshake between members. A member that reconnects
     /// therefore does not wait behind the requests of unauthenticated clients.
     pub const CONNECTING: Tenant = Tenant(3);
+
+    /// The queue of the operations that the memory limit has cancelled. Their CPU time is charged to their own
+    /// tenants, so this one stays behind in virtual time, and is served first.
+    pub const CANCELLED: Tenant = Tenant(4);
 
     pub fn of_database(name: &str) -> Tenant {
         Tenant(BuildHasherDefault::<DefaultHasher>::new().hash_one(name))

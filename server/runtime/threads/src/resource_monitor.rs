@@ -8,6 +8,7 @@ mod shortage;
 mod stalls;
 
 use crate::spare_workers::SpareWorkers;
+use crate::worker_admission::WORKERS;
 use quire_execution::clear_collection_caches;
 use quire_memory::{FragmentationScan, MemoryPressure, ProcessMemory, ScanScope};
 use quire_server_state::Server;
@@ -23,7 +24,7 @@ const CHECK_EVERY: Duration = Duration::from_millis(100);
 /// The interval between memory checks once half of the limit is in use.
 const NEAR_LIMIT_EVERY: Duration = Duration::from_millis(20);
 
-/// The minimum interval at which parsed definitions are cleared, because parsing them costs CPU time.
+/// The minimum interval at which the heap's caches are cleared, because refilling them costs CPU time.
 const CLEAR_EVERY: Duration = Duration::from_millis(500);
 
 pub fn start(server: &Arc<Server>, spare_workers: Weak<SpareWorkers>) -> io::Result<()> {
@@ -79,14 +80,12 @@ impl MemoryMonitor {
             self.server.groups().replicated().documents.limit_caches(cache_bytes);
             self.cache_bytes = cache_bytes;
         }
-        if process.pressure() >= MemoryPressure::ShrinkCaches {
-            self.server.changes().shrink_cache();
-        }
 
         let is_short = process.pressure() >= MemoryPressure::Spill
+            || budget.shortage_bytes() > 0
             || !self.server.operations().suspensions.for_memory.is_empty();
         if is_short && self.cleared_at.elapsed() >= CLEAR_EVERY {
-            clear_parsed_definitions(&self.server);
+            clear_heap_caches(&self.server);
             self.cleared_at = Instant::now();
         }
 
@@ -103,15 +102,22 @@ impl MemoryMonitor {
             operation.register_as_consumer();
         }
         budget.enforce(None);
+        WORKERS.set_memory_critical(process.pressure() >= MemoryPressure::Cancel);
 
         Next::After(check_interval(process))
     }
 }
 
-fn clear_parsed_definitions(server: &Server) {
+/// Clears the caches that consist of small allocations. Their limits omit the slabs that those pin, which can be
+/// many times larger.
+fn clear_heap_caches(server: &Server) {
     clear_collection_caches();
     server.profiling().clear_parsed_filters();
     server.security().shrink_rights_cache();
+    server.changes().try_clear_caches();
+    for group in server.groups().all() {
+        group.documents.clear_time_series_cache();
+    }
 }
 
 fn check_interval(process: &ProcessMemory) -> Duration {

@@ -16,6 +16,9 @@
 //!
 //! Waiting for one step is too long if code that lacks a checkpoint makes it last most of a second, because a write
 //! is woken several times. Such a step marks its tenant as *blocking*, and blocking tenants leave one worker free.
+//!
+//! An operation that the memory limit has cancelled frees its memory in its next step, so it gets the next turn. It
+//! cannot overtake the tasks in Tokio's queue, so all tenants are congested while *memory is critical*.
 
 use crate::compute_threads::{cpu_count, has_worker};
 use crate::large_reads::release_retained_read;
@@ -26,7 +29,7 @@ use quire_request::client::{Client, HANG_UP_POLL};
 use std::cell::Cell;
 use std::future::poll_fn;
 use std::pin::Pin;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, LazyLock};
 use std::task::{Poll, ready};
 use std::time::{Duration, Instant};
@@ -74,6 +77,7 @@ pub struct WorkerAdmission {
     drained_at: AtomicU64,
     /// When each tenant stops being blocking, in the same unit.
     blocking_until: [AtomicU64; SLOTS],
+    is_memory_critical: AtomicBool,
 }
 
 /// A simultaneous reading of the monotonic clock and the thread's CPU clock.
@@ -194,10 +198,11 @@ fn all_but_one(workers: usize) -> usize {
 /// Waits for a permit, unless the client leaves.
 async fn wait_in(queue: &FairSemaphore, client: &Client) -> Result<FairPermit, Abandoned> {
     let mut queued = queue.acquire_for(client.last_tenant(), queue_of(client));
+    let mut is_expedited = false;
     let mut granted = poll_fn(|cx| {
-        // The memory of a cancelled operation counts as free, so it must not stay allocated during thousands of steps.
-        if client.has_cancelled_operation() {
-            queued.move_to_front();
+        if !is_expedited && client.has_cancelled_operation() {
+            queued = queue.acquire(Tenant::CANCELLED);
+            is_expedited = true;
         }
         Pin::new(&mut queued).poll(cx)
     });
@@ -242,6 +247,7 @@ impl WorkerAdmission {
             created: Instant::now(),
             drained_at: AtomicU64::new(0),
             blocking_until: [const { AtomicU64::new(0) }; SLOTS],
+            is_memory_critical: AtomicBool::new(false),
         }
     }
 
@@ -249,6 +255,11 @@ impl WorkerAdmission {
     pub(crate) fn set_spare_turns(&self, count: usize) {
         self.turns.resize(self.workers + count);
         self.blocking_turns.resize(all_but_one(self.workers) + count);
+    }
+
+    /// Records whether the process is so near its memory limit that operations are cancelled.
+    pub(crate) fn set_memory_critical(&self, is_critical: bool) {
+        self.is_memory_critical.store(is_critical, Ordering::Relaxed);
     }
 
     /// Runs a connection's task. Each step is admitted for the client's tenant, which is charged its CPU time and memory.
@@ -265,7 +276,7 @@ impl WorkerAdmission {
 
             // Without admission control, any number of short steps can come between two turns. A waiting
             // task is polled regularly, and then leaves the queue.
-            if turn.is_some() && !self.are_workers_busy() && !self.is_blocking(tenant) {
+            if turn.is_some() && !self.are_workers_busy() && !self.always_needs_turn(tenant) {
                 turn = None;
             }
             if turn.is_none() && pause != PauseReason::SharedQueue && self.is_congested(tenant) {
@@ -388,7 +399,13 @@ impl WorkerAdmission {
     }
 
     fn is_congested(&self, tenant: Tenant) -> bool {
-        (self.virtual_time.is_ahead(tenant) && self.are_workers_busy()) || self.is_blocking(tenant)
+        (self.virtual_time.is_ahead(tenant) && self.are_workers_busy())
+            || self.always_needs_turn(tenant)
+    }
+
+    /// Returns whether the tenant is congested whatever its share of the CPU time.
+    fn always_needs_turn(&self, tenant: Tenant) -> bool {
+        self.is_blocking(tenant) || self.is_memory_critical.load(Ordering::Relaxed)
     }
 
     fn is_blocking(&self, tenant: Tenant) -> bool {
@@ -473,12 +490,13 @@ mod tests {
     }
 
     #[test]
-    fn cancelled_operation_overtakes_its_tenants_queue() {
+    fn cancelled_operation_gets_the_next_turn() {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
         let _timers = runtime.enter();
         let admission = WorkerAdmission::new(0);
-        let _earlier = admission.turns.acquire(HOSTILE);
         congest(&admission, HOSTILE);
+        admission.virtual_time.charge(OTHER, LONG_STEP, LEAD_MAX);
+        let _earlier = [HOSTILE, OTHER].map(|tenant| admission.turns.acquire(tenant));
 
         let client = Client::new(1, None);
         let task = pin!(async {});
@@ -490,9 +508,20 @@ mod tests {
         assert!(!finishes());
 
         client.note_cancelled_operation(true);
-        assert!(!finishes(), "the tenant must still wait for its turn");
+        assert!(!finishes(), "the operation must still wait for a turn");
         admission.set_spare_turns(1);
         assert!(finishes());
+    }
+
+    #[test]
+    fn every_step_needs_a_turn_while_memory_is_critical() {
+        for is_critical in [false, true] {
+            let finishes = finishes_without_turn(async |admission, _| {
+                admission.set_memory_critical(is_critical);
+                yield_now().await;
+            });
+            assert_eq!(finishes, !is_critical);
+        }
     }
 
     #[test]

@@ -31,6 +31,10 @@ impl DecodedBlockCache {
         self.0.bytes()
     }
 
+    pub(crate) fn clear(&self) {
+        self.0.clear();
+    }
+
     /// Returns the decoded block. A cached block is used only if its encoded bytes are equal, so a
     /// cache hit is correct for any snapshot.
     pub(super) fn get_or_decode(

@@ -54,6 +54,8 @@ use std::sync::{Arc, Weak};
 const ADMISSION_INTERVAL: usize = 8;
 /// Maximum number of pages examined per eviction.
 const MAX_EVICTION_PROBES: usize = 16;
+/// A page counts for at least the page size divided by this, because its small allocations can each pin a slab.
+const CHARGE_MIN_DIVISOR: usize = 4;
 
 pub(super) struct ScanCache {
     /// Page size limit. Zero disables the cache.
@@ -211,7 +213,8 @@ impl ScanCache {
     /// Caches a page of scanned entries ending at `to`, unless its key range was modified since
     /// `snapshot`.
     fn admit(&self, area: &PageArea, mut draft: ScanPageBuilder, to: &[u8], snapshot: u64) {
-        let charge = self.budget.charge(unattributed(|| draft.shrink()));
+        let bytes = unattributed(|| draft.shrink());
+        let charge = self.budget.charge(bytes.max(self.page_bytes / CHARGE_MIN_DIVISOR));
         let from = draft.from().to_vec();
         let make = |since| ScanPage::new(draft, to.to_vec(), since, area.number, charge);
         if let Some(page) = unattributed(|| area.admit((&from, to), snapshot, make)) {

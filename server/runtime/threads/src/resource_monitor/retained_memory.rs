@@ -12,7 +12,7 @@
 //! Tenants without such an excess are only evicted in a [`Shortage`].
 
 use super::shortage::{Eviction, Shortage};
-use super::{CHECK_EVERY, check_interval, clear_parsed_definitions};
+use super::{CHECK_EVERY, check_interval, clear_heap_caches};
 use quire_memory::{MemoryBudget, MemoryPressure, Tenant};
 use quire_request::client::Client;
 use quire_server_state::Server;
@@ -78,7 +78,7 @@ fn limit_excess(server: &Server) -> Next {
     let suspended = &server.operations().suspensions.for_memory;
     let mut victims = current_victims(server);
     if victims.iter().any(|tenant| !suspended.contains(*tenant)) {
-        clear_parsed_definitions(server);
+        clear_heap_caches(server);
         victims = current_victims(server);
     }
 
