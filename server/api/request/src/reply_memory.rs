@@ -88,10 +88,12 @@ mod tests {
             Tenant::of_database(database).enter(|| Vec::from_iter((0..100).map_while(next_reply)))
         };
 
-        assert_eq!(unread_replies("hostile", false).len(), 10);
+        let reads = unread_replies("hostile", false);
+        assert_eq!(budget.used(), 10 * MIB);
+        drop(reads);
 
-        let hostile = unread_replies("hostile", true);
-        assert_eq!(hostile.len(), 21, "the last reply may cross the bound");
+        let _writes = unread_replies("hostile", true);
+        assert_eq!(budget.used(), 21 * MIB, "the last reply may cross the bound");
         assert_eq!(unread_replies("bystander", true).len(), 2);
     }
 }
