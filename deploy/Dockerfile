@@ -4,7 +4,7 @@
 # `make packages` sets this to `prebuilt`, to package an existing binary instead of compiling one.
 ARG SOURCE=build
 
-FROM rust:1.95-bookworm AS build
+FROM rust:1.100-bookworm AS build
 RUN apt-get update \
     && apt-get install -y --no-install-recommends libclang-dev python3 \
     && rm -rf /var/lib/apt/lists/*

@@ -8,7 +8,7 @@ fn main() {
     }
     cc::Build::new()
         .cpp(true)
-        .std("c++20")
+        .std("c++23")
         .define("NDEBUG", "1")
         .include(format!("{sources}/rocksdb/include"))
         .files(files)

@@ -160,7 +160,7 @@ impl TableReader for OpeningReader {
         let count_down = |left: u8| left.checked_sub(1);
         let is_opening = self
             .opening_reads_left
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, count_down)
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, count_down)
             .is_ok();
         if !is_opening || kind == TableRead::LocalOnly {
             return self.reader.read(offset, buffer, kind);

@@ -22,7 +22,7 @@ pub(crate) fn client(bucket: &str) -> BucketResult<AmazonS3> {
     }
 
     // Installing the TLS crypto provider fails only if the process already has one.
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
 
     let mut builder = AmazonS3Builder::from_env().with_bucket_name(bucket);
     builder = apply_profile(builder);

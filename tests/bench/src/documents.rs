@@ -59,7 +59,8 @@ pub(crate) fn text(random: &mut Random, letters: usize) -> String {
 }
 
 pub(crate) fn split(bytes: &[u8]) -> Vec<RawDoc<'_>> {
-    bytes.chunks_exact(DOCUMENT_BYTES).map(RawDoc::from_validated).collect()
+    let (documents, _) = bytes.as_chunks::<DOCUMENT_BYTES>();
+    documents.iter().map(|document| RawDoc::from_validated(document)).collect()
 }
 
 fn template(id: RawValue<'_>, random: &mut Random) -> Vec<u8> {

@@ -44,9 +44,8 @@ impl StepLimit {
     fn step(&self) -> Result<()> {
         // Simulate a timer tick, so that the next interruption check counts as a step.
         advance_epoch();
-        let left = self
-            .left
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1));
+        let left =
+            self.left.try_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1));
         let too_long = || CommandError::new(Code::MaxTimeMSExpired, "step limit exceeded");
         left.map(|_| ()).map_err(|_| too_long())
     }

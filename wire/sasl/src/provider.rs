@@ -1,9 +1,9 @@
 //! An OpenID Connect identity provider for tests, which signs any claims. Panics on error.
 
+use aws_lc_rs::rand::SystemRandom;
+use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use ring::rand::SystemRandom;
-use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair};
 use serde_json::json;
 
 /// A test identity provider with one ES256 signing key.
@@ -16,8 +16,8 @@ impl TestProvider {
     pub fn new(key_name: &'static str) -> TestProvider {
         let (algorithm, random) = (&ECDSA_P256_SHA256_FIXED_SIGNING, SystemRandom::new());
         let made = EcdsaKeyPair::generate_pkcs8(algorithm, &random).expect("key generation failed");
-        let key = EcdsaKeyPair::from_pkcs8(algorithm, made.as_ref(), &random)
-            .expect("generated key is invalid");
+        let key =
+            EcdsaKeyPair::from_pkcs8(algorithm, made.as_ref()).expect("generated key is invalid");
         TestProvider { key, key_name }
     }
 

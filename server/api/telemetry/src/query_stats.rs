@@ -51,7 +51,7 @@ impl QueryStats {
             let counted = if window >> 32 == second { window & u64::from(u32::MAX) } else { 0 };
             (counted < u64::from(per_second)).then_some((second << 32) | (counted + 1))
         };
-        self.window.fetch_update(Ordering::Relaxed, Ordering::Relaxed, counted).is_ok()
+        self.window.try_update(Ordering::Relaxed, Ordering::Relaxed, counted).is_ok()
     }
 
     fn note(&self, key: &Arc<QueryKey>, execution: &QueryExecution, command: Option<DocBuf>) {

@@ -129,7 +129,7 @@ fn charge_definitions(leaves: &[ScanLeaf], budget: &Arc<MemoryBudget>) -> Option
 }
 
 /// A row key retained for deduplication. Record ids and typical `_id`s are stored inline.
-type RepeatableKey = SmallVec<[u8; 24]>;
+type RepeatableKey = SmallVec<u8, 24>;
 
 struct Seen {
     keys: HashSet<RepeatableKey>,
@@ -160,7 +160,7 @@ impl Seen {
         if self.bytes > self.memory.bytes().saturating_add(SEEN_BYTES_AHEAD) {
             self.memory.hold(self.bytes)?;
         }
-        Ok(self.keys.insert(RepeatableKey::from_slice(row_key)))
+        Ok(self.keys.insert(RepeatableKey::from(row_key)))
     }
 }
 

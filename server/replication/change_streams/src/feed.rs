@@ -98,7 +98,7 @@ impl WatchedEntry {
     fn scopes(&self) -> impl Iterator<Item = StreamScope> {
         // In a transaction that spans several log entries, only the commit entry wakes change
         // streams. It lists all affected collections.
-        let content = Some(&self.content).filter(|_| !self.is_part());
+        let content = (!self.is_part()).then_some(&self.content);
         let names = content.into_iter().flat_map(|content| content.names.collections());
         let known = names.map(|known| &known.namespace);
         let effects = content.into_iter().flat_map(|content| &content.effects);

@@ -1,7 +1,7 @@
 //! Temporary TLS certificate files for test servers and clients.
 
 use quire_x509::authority::{TestAuthority, TestSubject};
-use rustls::crypto::ring::default_provider;
+use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, RootCertStore};

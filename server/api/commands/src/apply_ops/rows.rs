@@ -28,7 +28,7 @@ pub(super) async fn apply(
     if let Some(series) = series_of(context, namespace)? {
         // The collection UUID is not checked, because a dump records no UUID for a time series
         // collection.
-        let change = Some(row.o).filter(|_| row.kind != RowOperationKind::Delete);
+        let change = (row.kind != RowOperationKind::Delete).then_some(row.o);
         let constants = context.constants(None, quire_query::ValueOrder::BYTES)?;
         let writer = context.writer(namespace, actions, &constants, false)?;
         return Box::pin(time_series::replay(context, writer, &series, row.id, change)).await;

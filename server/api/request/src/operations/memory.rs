@@ -97,7 +97,7 @@ impl Operation {
     pub(super) fn has_room(&self, bytes: usize) -> bool {
         let count_down = |left: u64| left.checked_sub(1);
         let checks_left = &self.allocation_checks_left;
-        if checks_left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, count_down).is_err() {
+        if checks_left.try_update(Ordering::Relaxed, Ordering::Relaxed, count_down).is_err() {
             return false;
         }
 

@@ -13,7 +13,7 @@ use quire_request::tls::ClientCertificate;
 use quire_x509::X509Certificate;
 use rustls::client::WebPkiServerVerifier;
 use rustls::crypto::CryptoProvider;
-use rustls::crypto::ring::{self, Ticketer};
+use rustls::crypto::aws_lc_rs::{self, Ticketer};
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
@@ -48,7 +48,7 @@ impl TlsConfigs {
         trusts_system: bool,
         cluster_auth: ClusterAuth,
     ) -> Result<TlsConfigs, String> {
-        let provider = Arc::new(ring::default_provider());
+        let provider = Arc::new(aws_lc_rs::default_provider());
         let versions = versions(&settings.protocols);
         let own = pem_files::certificate_and_key(&settings.certificate)?;
         check_validity(&own.0, &settings.certificate.path)?;

@@ -3,7 +3,7 @@
 //! Servers are verified against the system's trusted CAs. No client certificate is sent.
 
 use super::pem_files::system_authorities;
-use rustls::crypto::ring::default_provider;
+use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::{ClientConfig, RootCertStore};
 use std::sync::Arc;
 use tokio_rustls::TlsConnector;

@@ -9,7 +9,7 @@ use quire_config::{PemFile, SecretText};
 use quire_errors::{CommandError, Result};
 use quire_request::outbound::OutboundTls;
 use rustls::client::WebPkiServerVerifier;
-use rustls::crypto::ring::default_provider;
+use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::{ClientConfig, RootCertStore};
 use std::io;
 use std::path::Path;

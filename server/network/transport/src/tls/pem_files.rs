@@ -135,7 +135,7 @@ fn section<'a>(text: &'a str, (begin, end): (&str, &str)) -> Option<&'a str> {
 mod tests {
     use super::private_key;
     use quire_config::SecretText;
-    use rustls::crypto::ring::sign::any_ecdsa_type;
+    use rustls::crypto::aws_lc_rs::sign::any_ecdsa_type;
 
     /// A PKCS#8 key encrypted by OpenSSL with the password "open-sesame".
     const ENCRYPTED_KEY: &str = "\

@@ -13,9 +13,9 @@
 //! wrong key.
 
 use crate::{BackupError, BackupResult};
-use ring::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
-use ring::hkdf::{HKDF_SHA256, Salt};
-use ring::rand::SystemRandom;
+use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
+use aws_lc_rs::hkdf::{HKDF_SHA256, Salt};
+use aws_lc_rs::rand::SystemRandom;
 
 const MAGIC: &[u8] = b"QBK";
 const FORMAT: u8 = 1;
@@ -103,7 +103,7 @@ fn nonce() -> Nonce {
 }
 
 fn random_bytes() -> BackupResult<[u8; KEY_BYTES]> {
-    let random = ring::rand::generate(&SystemRandom::new())
+    let random = aws_lc_rs::rand::generate(&SystemRandom::new())
         .map_err(|_| BackupError::local("the random number generator failed"))?;
     Ok(random.expose())
 }

@@ -15,9 +15,9 @@ use crate::manifest::{
 use crate::parallel::for_each_ordered;
 use crate::repository::{BASES, CHUNKS, to_json};
 use crate::{BackupError, BackupResult, RestorePoint};
+use aws_lc_rs::digest::{SHA256, digest};
 use parking_lot::Mutex;
 use quire_documents::{BaseChunk, BaseExport};
-use ring::digest::{SHA256, digest};
 use std::collections::BTreeMap;
 
 /// The minimum amount of new log that triggers a base backup ahead of the daily schedule.

@@ -280,7 +280,7 @@ impl CachedTable {
     fn record_hit(&self, chunks: Range<usize>) {
         self.objects.hits.fetch_add(1, SeqCst);
         for state in &self.chunk_states[chunks] {
-            let _ = state.fetch_update(SeqCst, SeqCst, |old| (old >= IDLE).then_some(REFERENCED));
+            let _ = state.try_update(SeqCst, SeqCst, |old| (old >= IDLE).then_some(REFERENCED));
         }
     }
 

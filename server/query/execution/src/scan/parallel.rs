@@ -260,7 +260,7 @@ impl Round<'_> {
     fn allow_for(&self, helpers: usize) {
         let ahead = (helpers + 1) * MORSELS_PER_THREAD;
         let raise = |now: usize| (now > 0).then_some(now.max(ahead));
-        let _ = self.ahead.fetch_update(Ordering::Relaxed, Ordering::Relaxed, raise);
+        let _ = self.ahead.try_update(Ordering::Relaxed, Ordering::Relaxed, raise);
     }
 
     /// Lets running morsels finish, but starts no more.

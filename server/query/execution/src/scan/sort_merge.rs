@@ -40,7 +40,7 @@ pub(super) struct KeySuffix {
 impl KeySuffix {
     pub(super) fn of(entry: &IndexEntry<'_>, part: &SortedPart) -> KeySuffix {
         let bytes = entry.key.get(part.prefix.len()..).unwrap_or_default().to_vec();
-        KeySuffix { bytes, row_key: RepeatableKey::from_slice(entry.row_key) }
+        KeySuffix { bytes, row_key: RepeatableKey::from(entry.row_key) }
     }
 
     pub(super) fn bytes(&self) -> &[u8] {

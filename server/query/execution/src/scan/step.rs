@@ -152,7 +152,7 @@ impl ScanContext<'_> {
                     .as_mut()
                     .is_none_or(|cutoff| cutoff.admits(entry.key, entry.row_key))
                 && !walk.has_seen(entry.row_key)
-                && (walk.seen.is_none() || named.insert(RepeatableKey::from_slice(entry.row_key)));
+                && (walk.seen.is_none() || named.insert(RepeatableKey::from(entry.row_key)));
             ahead.push(entry, is_wanted);
             if !ahead.is_full(at_once) && ahead.skipped < SKIPPED_MAX {
                 return ControlFlow::Continue(());

@@ -202,8 +202,7 @@ impl TextScores {
             )))
         })?;
         let known = self.sums.len();
-        self.sums.entry(RepeatableKey::from_slice(entry.row_key)).or_insert((known, 0.0)).1 +=
-            score;
+        self.sums.entry(RepeatableKey::from(entry.row_key)).or_insert((known, 0.0)).1 += score;
         if self.sums.len() > known {
             self.bytes += entry.row_key.len() + CANDIDATE_BYTES;
             check_seen_bytes(self.bytes)?;

@@ -9,7 +9,7 @@ use smallvec::SmallVec;
 const FIELDS_MAX: usize = 16;
 
 /// The fields that a document has, out of those requested.
-pub(crate) type ExtractedFields<'d> = SmallVec<[RawElement<'d>; FIELDS_MAX]>;
+pub(crate) type ExtractedFields<'d> = SmallVec<RawElement<'d>, FIELDS_MAX>;
 
 #[derive(Debug)]
 pub(crate) struct FieldExtractor {

@@ -96,18 +96,18 @@ const SHORT_BYTES: usize = 24;
 /// An owned row, for stages that retain rows between calls. Very small rows need no allocation.
 #[derive(Debug, Default)]
 pub(crate) struct OwnedPipelineRow {
-    bytes: SmallVec<[u8; SHORT_BYTES]>,
+    bytes: SmallVec<u8, SHORT_BYTES>,
 }
 
 impl From<PipelineRow<'_>> for OwnedPipelineRow {
     fn from(row: PipelineRow<'_>) -> OwnedPipelineRow {
         let [doc, meta] = row.parts();
         if meta.is_empty() {
-            return OwnedPipelineRow { bytes: SmallVec::from_slice(doc) };
+            return OwnedPipelineRow { bytes: SmallVec::from(doc) };
         }
         let mut bytes = SmallVec::with_capacity(doc.len().saturating_add(meta.len()));
-        bytes.extend_from_slice(doc);
-        bytes.extend_from_slice(meta);
+        bytes.extend_from_slice_copy(doc);
+        bytes.extend_from_slice_copy(meta);
         OwnedPipelineRow { bytes }
     }
 }
@@ -120,7 +120,7 @@ impl OwnedPipelineRow {
     /// Overwrites the row, reusing its allocation.
     pub(crate) fn replace(&mut self, row: PipelineRow<'_>) {
         self.bytes.clear();
-        row.parts().iter().for_each(|part| self.bytes.extend_from_slice(part));
+        row.parts().iter().for_each(|part| self.bytes.extend_from_slice_copy(part));
     }
 
     pub(crate) fn len(&self) -> usize {

@@ -321,7 +321,7 @@ fn call<'a>(
     operands: &'a [ExpressionNode],
     scope: &mut EvaluationScope<'a>,
 ) -> Result<Datum<'a>> {
-    let mut all = SmallVec::<[Datum<'a>; 4]>::new();
+    let mut all = SmallVec::<Datum<'a>, 4>::new();
     for operand in operands {
         all.push(scope.operand(operand)?);
     }

@@ -12,7 +12,7 @@ use crate::expression::{Env, Expression, Variables, invalid_stage};
 use crate::limits::interruption::checkpoint;
 use quire_bson::{ArrayBuilder, DocBuilder, RawDoc, RawElement, RawValue, ScratchBuffer};
 use quire_errors::{CommandError, Result};
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 use std::sync::Arc;
 
 #[derive(Debug, Default)]
@@ -110,7 +110,7 @@ impl AssignedFields {
     }
 
     pub(super) fn write(&self, env: &Env<'_>, doc: RawDoc<'_>, out: &mut DocBuilder) -> Result<()> {
-        let mut present: SmallVec<[bool; 16]> = smallvec![false; self.entries.len()];
+        let mut present: SmallVec<bool, 16> = self.entries.iter().map(|_| false).collect();
         for element in doc {
             let at = self.entries.position(element.key_bytes());
             if let Some(present) = at.and_then(|at| present.get_mut(at)) {

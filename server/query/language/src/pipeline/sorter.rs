@@ -22,7 +22,7 @@ use std::collections::BinaryHeap;
 #[derive(Debug)]
 struct Keyed {
     /// Short keys are stored inline, because following a pointer dominates a comparison.
-    key: SmallVec<[u8; 24]>,
+    key: SmallVec<u8, 24>,
     sequence: u64,
     row: OwnedPipelineRow,
 }
@@ -35,7 +35,7 @@ impl Keyed {
 
     fn replace(&mut self, key: &[u8], sequence: u64, row: PipelineRow<'_>) {
         self.key.clear();
-        self.key.extend_from_slice(key);
+        self.key.extend_from_slice_copy(key);
         self.sequence = sequence;
         self.row.replace(row);
     }
@@ -191,7 +191,7 @@ impl Sorter {
             last.replace(key, sequence, row);
             last.bytes()
         } else {
-            self.insert(Keyed { key: SmallVec::from_slice(key), sequence, row: row.into() })
+            self.insert(Keyed { key: SmallVec::from(key), sequence, row: row.into() })
         };
         self.memory.take_spillable(bytes).or_else(|full| self.spill_or_fail(full))
     }

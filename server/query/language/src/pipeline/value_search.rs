@@ -10,13 +10,13 @@ use smallvec::SmallVec;
 use std::convert::Infallible;
 
 /// An encoded join value. Most fit inline.
-pub(super) type JoinKey = SmallVec<[u8; 24]>;
+pub(super) type JoinKey = SmallVec<u8, 24>;
 
 /// Encodes a value as a join key, using `bytes` as a scratch buffer.
 pub(super) fn join_key(bytes: &mut Vec<u8>, value: RawValue<'_>, order: &ValueOrder) -> JoinKey {
     bytes.clear();
     append_key(bytes, value, order);
-    JoinKey::from_slice(bytes)
+    JoinKey::from(bytes.as_slice())
 }
 
 /// Visits the join values at `path`, expanding arrays. Returns false if there are none.

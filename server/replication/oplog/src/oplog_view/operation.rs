@@ -227,7 +227,7 @@ fn target(content: &Effects, id: CollectionId) -> Option<Target<'_>> {
             ..
         } => {
             let is_view = layout == Layout::View || TimeSeries::of(options.as_raw()).is_some();
-            let uuid = Some(uuid).filter(|_| !is_view);
+            let uuid = (!is_view).then_some(uuid);
             (created == id).then_some(Target { uuid, namespace })
         }
         _ => None,

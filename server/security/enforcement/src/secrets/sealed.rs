@@ -1,11 +1,11 @@
 //! The encryption of secrets, with AES-256-GCM and a new key for each.
 
+use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
+use aws_lc_rs::error::Unspecified;
+use aws_lc_rs::rand::{SystemRandom, generate};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use quire_sasl::Zeroizing;
-use ring::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
-use ring::error::Unspecified;
-use ring::rand::{SystemRandom, generate};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 

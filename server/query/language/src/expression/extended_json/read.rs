@@ -108,7 +108,7 @@ fn string(value: Bson) -> Option<String> {
 fn pair(value: Bson, names: [&str; 2]) -> Option<[Bson; 2]> {
     let Bson::Document(mut doc) = value else { return None };
     let [first, second] = names.map(|name| doc.remove(name));
-    Some([first?, second?]).filter(|_| doc.is_empty())
+    doc.is_empty().then_some([first?, second?])
 }
 
 fn binary(value: Bson) -> Option<Bson> {

@@ -18,7 +18,7 @@ use std::ops::Range;
 /// Estimated memory overhead per document or value.
 const ENTRY_BYTES: usize = 96;
 
-type IdList = SmallVec<[usize; 2]>;
+type IdList = SmallVec<usize, 2>;
 
 #[derive(Debug)]
 pub(super) struct Edges {

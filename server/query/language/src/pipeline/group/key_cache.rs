@@ -23,7 +23,7 @@ pub(super) struct GroupKeyCache {
 struct CacheSlot {
     /// The BSON type tag of the value, or 0 for an empty slot.
     tag: u8,
-    value: SmallVec<[u8; VALUE_BYTES_MAX]>,
+    value: SmallVec<u8, VALUE_BYTES_MAX>,
     group: usize,
 }
 
@@ -37,7 +37,7 @@ pub(super) struct StoredKey<'a> {
 /// The type tag of a key that consists of several fields. No BSON type has it.
 const COMPOUND: u8 = 0x80;
 
-pub(super) type CompoundKeyBuffer = SmallVec<[u8; VALUE_BYTES_MAX]>;
+pub(super) type CompoundKeyBuffer = SmallVec<u8, VALUE_BYTES_MAX>;
 
 impl<'a> StoredKey<'a> {
     pub(super) fn of(field: RawElement<'a>) -> StoredKey<'a> {
@@ -58,7 +58,7 @@ impl<'a> StoredKey<'a> {
             let field =
                 field.filter(|it| buffer.len() + it.value_bytes().len() < VALUE_BYTES_MAX)?;
             buffer.push(field.tag());
-            buffer.extend_from_slice(field.value_bytes());
+            buffer.extend_from_slice_copy(field.value_bytes());
         }
         Some(StoredKey { tag: COMPOUND, value: buffer })
     }
@@ -86,7 +86,7 @@ impl GroupKeyCache {
             self.slots.resize(SLOTS, CacheSlot::default());
         }
         if let Some(cached) = self.slots.get_mut(slot_of(value)) {
-            *cached = CacheSlot { tag: key.tag, value: SmallVec::from_slice(value), group };
+            *cached = CacheSlot { tag: key.tag, value: SmallVec::from(value), group };
         }
     }
 

@@ -47,7 +47,7 @@ pub(super) enum Located<'d> {
 }
 
 /// An encoded group key. Numbers, dates, ObjectIds and short strings fit inline.
-type Key = SmallVec<[u8; 24]>;
+type Key = SmallVec<u8, 24>;
 
 /// Estimated memory overhead per group, excluding its key and states.
 const GROUP_BYTES: usize = 256;
@@ -209,7 +209,7 @@ impl GroupTable {
         // encoded key.
         let id_bytes = heap_bytes(Some(&id)).max(self.key.len());
         let bytes = states.fold(GROUP_BYTES + self.key.len() + id_bytes, usize::saturating_add);
-        self.by_key.insert(Key::from_slice(&self.key), self.ids.len());
+        self.by_key.insert(Key::from(self.key.as_slice()), self.ids.len());
         self.ids.push(id);
         Ok(bytes)
     }

@@ -47,7 +47,7 @@ impl Join {
         row: PipelineRow<'_>,
         variables: &Variables,
         order: &ValueOrder,
-    ) -> Option<SmallVec<[JoinKey; 1]>> {
+    ) -> Option<SmallVec<JoinKey, 1>> {
         let (mut keys, mut bytes) = (SmallVec::new(), Vec::new());
         let mut add = |value: RawValue<'_>| keys.push(join_key(&mut bytes, value, order));
         self.values(row, variables, &mut add).then_some(keys)

@@ -8,9 +8,9 @@ use smallvec::SmallVec;
 /// Estimated memory overhead per entry, excluding the key bytes.
 pub(super) const ENTRY_BYTES: usize = 64;
 
-pub(super) type JoinPositions = SmallVec<[usize; 8]>;
+pub(super) type JoinPositions = SmallVec<usize, 8>;
 
-pub(super) type DocumentsByKey = HashMap<JoinKey, SmallVec<[usize; 2]>>;
+pub(super) type DocumentsByKey = HashMap<JoinKey, SmallVec<usize, 2>>;
 
 pub(super) enum JoinKeyIndex {
     Hashed {
@@ -41,7 +41,7 @@ impl JoinKeyIndex {
         match self {
             JoinKeyIndex::Hashed { by_key, is_closed, pending } => {
                 if !*is_closed || by_key.contains_key(key) {
-                    pending.push(JoinKey::from_slice(key));
+                    pending.push(JoinKey::from(key));
                 }
             }
             JoinKeyIndex::InOrder(keys) => keys.record_key(key),
@@ -98,7 +98,7 @@ impl JoinKeyIndex {
     pub(super) fn of_next_row(&self) -> Option<JoinPositions> {
         match self {
             JoinKeyIndex::Hashed { .. } => None,
-            JoinKeyIndex::InOrder(keys) => Some(JoinPositions::from_slice(keys.of_next_row())),
+            JoinKeyIndex::InOrder(keys) => Some(JoinPositions::from(keys.of_next_row())),
         }
     }
 

@@ -18,7 +18,7 @@ pub(super) struct SortedJoinKeys {
     rows: Vec<usize>,
     served: usize,
     /// For each join key, the positions of its foreign documents in the join table.
-    positions: Vec<SmallVec<[usize; 2]>>,
+    positions: Vec<SmallVec<usize, 2>>,
     /// The index, or insertion point, of the key that was last searched for.
     at: usize,
     pending: Vec<usize>,

@@ -87,7 +87,7 @@ impl StateMachine for EntryLedger {
         drop(held);
         self.attempts.fetch_add(1, Ordering::SeqCst);
         let fails = |left: u32| left.checked_sub(1);
-        if self.failures.fetch_update(Ordering::SeqCst, Ordering::SeqCst, fails).is_ok() {
+        if self.failures.try_update(Ordering::SeqCst, Ordering::SeqCst, fails).is_ok() {
             return Err(Fatal::retryable("planned"));
         }
         assert_eq!(entries.first().map(|entry| entry.index), Some(self.applied().index.next()));
