@@ -4,8 +4,6 @@ QUIRE_ANSWERS names their folder, which is outside this repository and provides 
 The differences must match those listed in known_differences.json exactly.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Canonical forms of values, for comparison."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from bson import Decimal128

@@ -5,8 +5,6 @@ may be replaced, truncated or changed by element, and a pipeline may cause an up
 the events are replayed as a consumer would replay them, and the results are compared.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from typing import Any
 

@@ -4,8 +4,6 @@ Compared are: each reply, the documents of a collection after each write to it, 
 catalog, all documents (on Quire's primary and on a secondary), and the change events.
 """
 
-from __future__ import annotations
-
 import itertools
 import time
 from collections import Counter

@@ -1,7 +1,5 @@
 """Starts the two deployments that the tests compare. They are shared by all tests."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import ExitStack
 

@@ -1,7 +1,5 @@
 """The two replica sets under comparison, behind one interface."""
 
-from __future__ import annotations
-
 from contextlib import ExitStack
 from typing import Any
 

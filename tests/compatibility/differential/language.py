@@ -4,8 +4,6 @@ The domains are small, so that values collide and filters match. Doubles are mul
 the order of additions does not matter.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from datetime import datetime

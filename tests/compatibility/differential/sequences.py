@@ -4,8 +4,6 @@ Each step has one right result. A statement that changes one document names its 
 an order is compared only after a sort that ends in `_id`.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Reduces a failing sequence to a small one that fails in the same way."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator
 from dataclasses import replace

@@ -3,8 +3,6 @@
 QUIRE_QUERIES=2000   runs this many queries instead of the default
 """
 
-from __future__ import annotations
-
 import os
 import random
 from collections.abc import Iterator

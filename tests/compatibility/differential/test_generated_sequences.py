@@ -4,8 +4,6 @@ QUIRE_SEEDS=7,100-120   runs these seeds instead of the fixed ones
 QUIRE_FUZZ_SECONDS=600  also runs fresh seeds for this long
 """
 
-from __future__ import annotations
-
 import os
 import random
 import time

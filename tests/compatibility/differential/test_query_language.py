@@ -1,7 +1,5 @@
 """Corners of the query language in which Quire once differed from mongod."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

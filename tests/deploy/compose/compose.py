@@ -1,7 +1,5 @@
 """Runs deploy/docker-compose.yml as a separate Compose project, and injects faults into it."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """Fixtures: the shared replica set, and writers that run throughout a test."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

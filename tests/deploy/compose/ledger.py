@@ -1,7 +1,5 @@
 """Continuous writers that record which writes were attempted and which were acknowledged."""
 
-from __future__ import annotations
-
 import threading
 import time
 from typing import Any

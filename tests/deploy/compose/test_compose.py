@@ -1,7 +1,5 @@
 """Tests the unmodified deploy/docker-compose.yml, with and without a bucket: members fail while PyMongo writes."""
 
-from __future__ import annotations
-
 import pytest
 from compose import MEMBERS, SET, Compose, until
 from ledger import Ledger

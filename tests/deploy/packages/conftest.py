@@ -3,8 +3,6 @@
 With --times, the quick starts are timed, and the timings in the READMEs are updated.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import statistics

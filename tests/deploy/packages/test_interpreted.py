@@ -1,7 +1,5 @@
 """Packages for npm and pip."""
 
-from __future__ import annotations
-
 import json
 import os
 import socket

@@ -1,7 +1,5 @@
 """The deb and rpm packages, the image, licence notices, reproducibility and CPU requirements."""
 
-from __future__ import annotations
-
 import hashlib
 import io
 import json

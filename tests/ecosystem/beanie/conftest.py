@@ -1,7 +1,5 @@
 """Server fixture for the Beanie tests."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """Beanie models with the text and geospatial indexes from its tutorial."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Annotated

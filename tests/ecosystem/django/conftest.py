@@ -3,8 +3,6 @@
 With LIBRARY_ATOMIC set, every request runs in a transaction.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """Django with a transaction per request."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 

@@ -1,7 +1,5 @@
 """Django authentication, admin site and related models."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -3,8 +3,6 @@
 QUIRE_IMAGE contains only the server; QUIRE_IMAGE_MONGOSH also contains mongosh.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Drives the console in a browser. QUIRE_SCREENSHOTS names a directory for pictures of its pages."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

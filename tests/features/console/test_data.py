@@ -1,7 +1,5 @@
 """Browsing and editing data on a single server."""
 
-from __future__ import annotations
-
 import math
 from datetime import datetime
 

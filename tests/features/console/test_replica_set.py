@@ -1,7 +1,5 @@
 """The console of three members with authentication, a backup and test commands."""
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Iterator

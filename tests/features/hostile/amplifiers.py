@@ -3,8 +3,6 @@
 Most amplifiers keep the type and the form of the part, so that the request stays valid and reaches the expensive code.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from functools import partial

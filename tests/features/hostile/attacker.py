@@ -1,7 +1,5 @@
 """The hostile tenant, which owns one database. It uses raw connections, so that a request is encoded only once."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import hmac

@@ -3,8 +3,6 @@
 A new entry needs no change here if it accepts a generic operand. Otherwise a test asks for a line in operands.py.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass

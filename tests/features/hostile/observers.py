@@ -1,7 +1,5 @@
 """What the tests watch during an attack: the servers' memory, and a client of another database."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """The stored data, and valid operands for the table entries that accept none of the generic ones."""
 
-from __future__ import annotations
-
 import uuid
 from datetime import datetime
 from typing import Any

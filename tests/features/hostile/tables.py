@@ -1,7 +1,5 @@
 """Reads the server's tables from the reference page, which a Rust test generates from them and keeps current."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

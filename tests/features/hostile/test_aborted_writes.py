@@ -1,7 +1,5 @@
 """Large writes and reads that the allocator aborts, at each place where it could."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Callable, Iterator
 from datetime import datetime

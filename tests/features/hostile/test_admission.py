@@ -3,8 +3,6 @@
 Each attack queues many seconds of work. A delay is measured in the server's CPU time, which a busy machine does not inflate.
 """
 
-from __future__ import annotations
-
 import os
 import random
 import signal

@@ -1,7 +1,5 @@
 """The owner of one database, on a server with authentication and auditing."""
 
-from __future__ import annotations
-
 import base64
 import json
 import socket

@@ -1,7 +1,5 @@
 """Endless background work in one database delays no other, and can be ended."""
 
-from __future__ import annotations
-
 import datetime
 from collections.abc import Iterator
 from contextlib import ExitStack

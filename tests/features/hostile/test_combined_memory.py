@@ -1,7 +1,5 @@
 """Several kinds of memory are in use at once. Each is within its own limit, but their sum is not."""
 
-from __future__ import annotations
-
 import os
 import select
 import socket

@@ -1,7 +1,5 @@
 """Memory that each connection keeps outside any reservation: its receive buffer, and those of TLS and WebSockets."""
 
-from __future__ import annotations
-
 import socket
 import ssl
 from contextlib import ExitStack, suppress

@@ -1,7 +1,5 @@
 """Each kind of long-lived state keeps one allocation in each of jemalloc's slabs, and so pins many times its size."""
 
-from __future__ import annotations
-
 import math
 import random
 import time

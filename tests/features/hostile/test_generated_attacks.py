@@ -3,8 +3,6 @@
 QUIRE_LONG=1 sends every attack, and QUIRE_SEED selects another sample. QUIRE_ATTACKS=REGEX selects attacks by their description.
 """
 
-from __future__ import annotations
-
 import os
 import random
 import re

@@ -1,7 +1,5 @@
 """Shapes that need quadratic time or memory, or exact arithmetic."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator
 from contextlib import suppress

@@ -3,8 +3,6 @@
 The `Server` fixture fails after a stall.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import ExitStack
 from uuid import uuid4

@@ -1,7 +1,5 @@
 """Requests that read or copy one long string many times. The server's teardown fails after a stall."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import closing
 from functools import reduce

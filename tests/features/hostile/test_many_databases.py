@@ -1,7 +1,5 @@
 """Many databases together exhaust a limit that each of them obeys."""
 
-from __future__ import annotations
-
 import select
 import socket
 from collections.abc import Callable, Iterator

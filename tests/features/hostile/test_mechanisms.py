@@ -1,7 +1,5 @@
 """The memory limit, the fair shares and the stall detector, each with a planted defect or a known attack."""
 
-from __future__ import annotations
-
 import itertools
 import os
 import resource

@@ -4,8 +4,6 @@ between two checkpoints.
 The server's teardown fails after a CPU stall.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from functools import cache

@@ -1,7 +1,5 @@
 """Transactions, cursors, connections and statistics keep memory between requests, when no operation can be cancelled to free it."""
 
-from __future__ import annotations
-
 import random
 import socket
 import struct

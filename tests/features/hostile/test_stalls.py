@@ -1,7 +1,5 @@
 """Planted loops without a checkpoint are reported, and block neither the member nor other databases."""
 
-from __future__ import annotations
-
 import os
 import selectors
 import socket

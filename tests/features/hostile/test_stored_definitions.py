@@ -3,8 +3,6 @@
 The server's teardown fails after a CPU stall, or if it has exceeded its memory limit.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterator
 from contextlib import ExitStack

@@ -1,7 +1,5 @@
 """Requests that combine a large argument with one large document. The server's teardown fails after a stall."""
 
-from __future__ import annotations
-
 import math
 import struct
 from datetime import UTC, datetime

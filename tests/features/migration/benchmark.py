@@ -1,7 +1,5 @@
 """`make bench WORKLOAD=migration`. QUIRE_RECORDS sets the number of documents."""
 
-from __future__ import annotations
-
 import os
 import random
 import re

@@ -1,7 +1,5 @@
 """Fixtures of the migration suite. QUIRE_LONG=1 adds MongoDB versions and faults."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """One side of a migration: a standalone server, a replica set or a sharded cluster, with authentication."""
 
-from __future__ import annotations
-
 from contextlib import ExitStack
 from pathlib import Path
 from typing import Any

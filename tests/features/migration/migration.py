@@ -1,7 +1,5 @@
 """Drives `quired migrate`, and compares both sides independently of it."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """Kills and elections on both sides change nothing in the result."""
 
-from __future__ import annotations
-
 import random
 import time
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Sources whose data is too much for a target with little memory."""
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 
 import pytest

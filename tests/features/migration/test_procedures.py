@@ -1,7 +1,5 @@
 """The guide's procedures, and the failures that it describes."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """The source's password stays secret, copied users are audited, and a hostile source causes only an error."""
 
-from __future__ import annotations
-
 import json
 import socket
 import socketserver

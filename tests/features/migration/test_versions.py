@@ -1,7 +1,5 @@
 """Every kind of data and change moves from each kind of source, and back."""
 
-from __future__ import annotations
-
 import pytest
 from migration import IS_LONG, Migration
 from pymongo import MongoClient

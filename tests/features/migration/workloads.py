@@ -1,7 +1,5 @@
 """Data and writers that work on MongoDB and on Quire."""
 
-from __future__ import annotations
-
 import random
 import struct
 import threading

@@ -1,7 +1,5 @@
 """Runs the snippets of the README and of the introductory documentation, each in an empty directory."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

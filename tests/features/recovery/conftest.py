@@ -1,7 +1,5 @@
 """Fixtures of the recovery suite."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from functools import cache

@@ -1,7 +1,5 @@
 """Data of every kind for a dump, writes of every kind beside it, and a comparable image of a server."""
 
-from __future__ import annotations
-
 import random
 import re
 import threading

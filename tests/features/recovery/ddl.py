@@ -1,7 +1,5 @@
 """One of each DDL command, in an order in which all of them succeed."""
 
-from __future__ import annotations
-
 from typing import Any
 
 Command = dict[str, Any]

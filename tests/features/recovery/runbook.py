@@ -1,7 +1,5 @@
 """Links the sections of the operations and security chapters to the tests that execute them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import TypeVar
 

@@ -1,7 +1,5 @@
 """Expanded change events equal mongod's, so that a follower can reproduce every DDL command."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import ddl

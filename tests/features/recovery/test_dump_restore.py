@@ -1,7 +1,5 @@
 """mongodump and mongorestore between Quire and mongod, in every direction."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Index builds beside writers give the same valid indexes on every member, also after a failover."""
 
-from __future__ import annotations
-
 import datetime
 import random
 import threading

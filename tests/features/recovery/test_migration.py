@@ -1,7 +1,5 @@
 """Moving from mongod to Quire."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import subprocess

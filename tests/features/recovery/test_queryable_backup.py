@@ -1,7 +1,5 @@
 """`--queryableBackupMode`: a read-only server on a backup."""
 
-from __future__ import annotations
-
 import shutil
 import time
 from collections.abc import Iterator

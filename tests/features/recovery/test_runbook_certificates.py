@@ -1,7 +1,5 @@
 """The runbook's procedures with certificates, on a set that requires TLS and authentication."""
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Every section of the runbook (the operations and security chapters) is executed by a test."""
 
-from __future__ import annotations
-
 import ast
 import re
 from pathlib import Path

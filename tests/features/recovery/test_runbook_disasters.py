@@ -1,7 +1,5 @@
 """The runbook's procedures that end a set and start another, with authentication and a long log."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 import tempfile

@@ -1,7 +1,5 @@
 """The runbook's routine procedures, on one set with authentication and a long log, while an application writes."""
 
-from __future__ import annotations
-
 import base64
 import json
 import os

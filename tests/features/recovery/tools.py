@@ -1,7 +1,5 @@
 """Runs mongodump and mongorestore."""
 
-from __future__ import annotations
-
 import subprocess
 from urllib.parse import quote
 

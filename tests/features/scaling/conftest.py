@@ -1,7 +1,5 @@
 """Fixtures of the scaling suite: a server with authentication and a small memory limit."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -3,8 +3,6 @@
 All limits are in CPU time of the server process, so that they hold on a busy machine.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 import struct

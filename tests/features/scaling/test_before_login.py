@@ -1,7 +1,5 @@
 """Requests of a client that has not logged in are small and cheap."""
 
-from __future__ import annotations
-
 import itertools
 import string
 from collections.abc import Callable

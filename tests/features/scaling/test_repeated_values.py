@@ -1,7 +1,5 @@
 """A long name or value that the server repeats for each item of a long list must not exhaust its memory."""
 
-from __future__ import annotations
-
 import pytest
 from monitored_server import MIB, Document, ObservedServer
 from pymongo.errors import OperationFailure

@@ -3,8 +3,6 @@
 QUIRE_LONG=1 grows each request to the maximum size of a command.
 """
 
-from __future__ import annotations
-
 import bson
 import pytest
 from monitored_server import IS_LONG, MIB, Cost, Document, ObservedServer

@@ -1,7 +1,5 @@
 """The temporary files of queries are limited in total, and shrink as cursors are read."""
 
-from __future__ import annotations
-
 import pytest
 from monitored_server import MIB, Document, ObservedServer
 from pymongo.command_cursor import CommandCursor

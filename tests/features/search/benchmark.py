@@ -4,8 +4,6 @@ QUIRE_VECTORS, QUIRE_TEXTS and QUIRE_QUERIES set the sizes. The first run with a
 Rates include the time in the Python driver; server CPU time does not.
 """
 
-from __future__ import annotations
-
 import ctypes
 import os
 import random

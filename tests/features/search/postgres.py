@@ -1,7 +1,5 @@
 """A temporary PostgreSQL server with pgvector, the baseline of the benchmark."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

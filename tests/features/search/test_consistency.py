@@ -1,7 +1,5 @@
 """Search results equal a scan: directly after a write, and after faults and catalog changes."""
 
-from __future__ import annotations
-
 import math
 import os
 import random

@@ -1,7 +1,5 @@
 """Unmodified frameworks with a real embedding model. No test waits for an index or for a write to become searchable."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import corpus

@@ -1,7 +1,5 @@
 """Expensive definitions, documents and queries affect neither the process nor other databases."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """Search metadata does not disclose the fields and documents that a view hides."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

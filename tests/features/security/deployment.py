@@ -1,7 +1,5 @@
 """A replica set with authentication, secrets planted throughout, and users who may read none of them."""
 
-from __future__ import annotations
-
 import datetime
 import re
 from typing import Any

@@ -1,7 +1,5 @@
 """Generates commands that try to reach data by every route, from a seed."""
 
-from __future__ import annotations
-
 import random
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Clients without a valid password cannot lock out logins or health checks."""
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import socket

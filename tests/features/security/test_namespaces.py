@@ -1,7 +1,5 @@
 """Specific routes around the privilege checks, and legitimate uses that must keep working."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

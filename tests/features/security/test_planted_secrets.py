@@ -3,8 +3,6 @@
 SECURITY_SEED and SECURITY_COMMANDS (per user) select other or longer runs.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 

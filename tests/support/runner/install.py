@@ -14,8 +14,8 @@ from pathlib import Path
 from job import REPOSITORY, TESTS, TOOLS, Aborted, CommandFailed, Job
 
 # PyMongo's source distribution contains MongoDB's specification tests.
-PYMONGO_VERSION = "4.20.0"
-PYMONGO_SHA256 = "f773b0aec28687587cdeda490463a82debc4566a4a3620dcc8dada9d2c0a1acd"
+PYMONGO_VERSION = "4.21.0"
+PYMONGO_SHA256 = "a9fec07b21b16f53917550f59568f363d60eaea01a1d634c764bc88e20bf96fd"
 
 PIP = ("-m", "pip", "--quiet", "--disable-pip-version-check")
 NPM = ("npm", "--no-audit", "--no-fund", "--no-update-notifier", "--loglevel=error")

@@ -1,7 +1,5 @@
 """Executes one suite: runs its commands with a log and a time limit, and ends every process that they leave."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import shutil

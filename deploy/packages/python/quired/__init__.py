@@ -1,7 +1,5 @@
 """Starts a MongoDB-compatible server for tests, and controls its data and clock."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -3,8 +3,6 @@
 Each pytest-xdist worker is a session, and has its own server.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

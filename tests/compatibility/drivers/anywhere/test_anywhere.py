@@ -4,8 +4,6 @@ Each client in `clients/` commits a transaction and observes it on a change stre
 kind of address. Three clients always run; QUIRE_CLIENTS adds more (see tests/run).
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

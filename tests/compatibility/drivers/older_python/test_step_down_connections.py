@@ -2,8 +2,6 @@
 emulates 4.0.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """Assertion helper for commands that must fail."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 

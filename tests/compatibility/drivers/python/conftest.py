@@ -1,7 +1,5 @@
 """Shared fixtures: a server, a replica set, a client and a per-test database."""
 
-from __future__ import annotations
-
 import uuid
 from collections.abc import Iterator
 from typing import Any

@@ -1,7 +1,5 @@
 """A local OIDC identity provider that publishes its key and issues tokens for one user."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import threading

@@ -1,7 +1,5 @@
 """Password authentication and role-based access control."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Aggregation pipelines: stage results and errors."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

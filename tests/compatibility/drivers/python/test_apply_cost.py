@@ -3,8 +3,6 @@
 After each test the server is killed and must replay its log within the same bounds.
 """
 
-from __future__ import annotations
-
 import datetime
 import os
 import subprocess

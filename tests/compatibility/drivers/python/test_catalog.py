@@ -1,7 +1,5 @@
 """Databases, collections, views, validators and capped collections."""
 
-from __future__ import annotations
-
 import uuid
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any

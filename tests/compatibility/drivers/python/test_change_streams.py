@@ -1,7 +1,5 @@
 """Change streams: waiting for changes, and automatic resumption after a step-down."""
 
-from __future__ import annotations
-
 import threading
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Connections: compression, monitoring, the handshake and shutdown."""
 
-from __future__ import annotations
-
 import threading
 from contextlib import suppress
 from typing import Any

@@ -1,7 +1,5 @@
 """Write operations through PyMongo: effects, results and errors."""
 
-from __future__ import annotations
-
 import datetime
 import re
 import uuid

@@ -1,7 +1,5 @@
 """Tailable cursors, cursor timeouts and cursor errors."""
 
-from __future__ import annotations
-
 import threading
 import time
 from typing import Any

@@ -1,7 +1,5 @@
 """TLS interoperability with an OpenSSL client."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

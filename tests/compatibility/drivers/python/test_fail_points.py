@@ -1,7 +1,5 @@
 """Fail point semantics: modes, matching and effects."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

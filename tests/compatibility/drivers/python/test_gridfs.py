@@ -1,7 +1,5 @@
 """GridFS through PyMongo."""
 
-from __future__ import annotations
-
 import random
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Index creation, listing, dropping, maintenance and use by queries."""
 
-from __future__ import annotations
-
 import datetime
 from typing import Any
 

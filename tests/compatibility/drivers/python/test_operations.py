@@ -1,7 +1,5 @@
 """Sessions, running operations, time limits, diagnostics and server parameters."""
 
-from __future__ import annotations
-
 import threading
 import time
 from datetime import datetime

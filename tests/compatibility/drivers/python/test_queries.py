@@ -1,7 +1,5 @@
 """Queries through find, count and distinct: filters, sorts, projections and cursors."""
 
-from __future__ import annotations
-
 import datetime
 import random
 import re

@@ -1,7 +1,5 @@
 """Discovery, failover and two Raft scenarios on three members, as an application sees them."""
 
-from __future__ import annotations
-
 import pymongo
 import pytest
 from pymongo import MongoClient

@@ -1,7 +1,5 @@
 """A retryable write that reaches a primary during step-down is retried on the new primary."""
 
-from __future__ import annotations
-
 import threading
 from typing import Any
 

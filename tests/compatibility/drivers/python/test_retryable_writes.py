@@ -1,7 +1,5 @@
 """Retryable writes take effect at most once, wherever the connection breaks."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Any

@@ -1,7 +1,5 @@
 """JavaScript runs in sandboxed worker processes: a hostile script costs one error reply."""
 
-from __future__ import annotations
-
 import os
 import random
 import shutil

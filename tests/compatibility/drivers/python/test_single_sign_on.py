@@ -1,7 +1,5 @@
 """OIDC authentication with tokens that the driver obtains from an identity provider."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

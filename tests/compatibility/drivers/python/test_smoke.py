@@ -1,7 +1,5 @@
 """Smoke tests: ping, insert and find, clean shutdown and crash recovery."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from pymongo import MongoClient

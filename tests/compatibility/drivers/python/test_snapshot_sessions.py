@@ -1,7 +1,5 @@
 """A snapshot session lasts for the history window on every member, at a small cost in disk space."""
 
-from __future__ import annotations
-
 import random
 import threading
 import time

@@ -1,7 +1,5 @@
 """`--standalone` rejects the features that MongoDB supports only on replica sets."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

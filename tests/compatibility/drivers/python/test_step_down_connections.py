@@ -3,8 +3,6 @@
 Verified by the client's pool events and by the server's `connections.totalCreated`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """Which driver operations send a transaction number (txnNumber)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Transactions through the callback API, which retries until the commit succeeds."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 

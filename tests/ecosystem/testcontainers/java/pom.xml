@@ -3,11 +3,14 @@
   <groupId>client</groupId>
   <artifactId>client</artifactId>
   <version>1</version>
+  <properties>
+    <maven.compiler.release>25</maven.compiler.release>
+  </properties>
   <dependencies>
     <dependency>
       <groupId>org.mongodb</groupId>
       <artifactId>mongodb-driver-sync</artifactId>
-      <version>5.15.0</version>
+      <version>5.17.0</version>
     </dependency>
     <dependency>
       <groupId>org.testcontainers</groupId>

@@ -1,7 +1,5 @@
 """Fills and inspects servers that use a bucket."""
 
-from __future__ import annotations
-
 import json
 import random
 from contextlib import suppress

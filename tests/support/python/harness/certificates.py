@@ -1,7 +1,5 @@
 """Generates test certificate files with OpenSSL."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

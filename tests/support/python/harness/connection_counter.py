@@ -1,7 +1,5 @@
 """Counts a client's connections, by its pool events and by the server's `connections.totalCreated`."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

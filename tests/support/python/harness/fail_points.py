@@ -1,7 +1,5 @@
 """Helpers that enable a fail point and always disable it afterwards."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any

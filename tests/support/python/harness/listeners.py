@@ -1,7 +1,5 @@
 """Listeners that record a client's command and connection pool events."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from pymongo.monitoring import (

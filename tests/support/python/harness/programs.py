@@ -1,7 +1,5 @@
 """Locates and runs the programs that tests need, and reserves ports for them."""
 
-from __future__ import annotations
-
 import os
 import socket
 import ssl

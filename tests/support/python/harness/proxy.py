@@ -4,8 +4,6 @@
 SIGUSR1 makes that process drop all connections, until SIGCONT.
 """
 
-from __future__ import annotations
-
 import signal
 import socket
 import sys

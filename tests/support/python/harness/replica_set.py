@@ -1,7 +1,5 @@
 """A local replica set of Quire or MongoDB processes."""
 
-from __future__ import annotations
-
 import tempfile
 from collections.abc import Callable, Collection
 from contextlib import ExitStack

@@ -1,7 +1,5 @@
 """A real S3 server (SeaweedFS) behind a proxy that adds latency and outages."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -1,7 +1,5 @@
 """The kinds of request that the suite grows. To cover a new kind, add a line to one of the tables."""
 
-from __future__ import annotations
-
 import uuid
 from collections.abc import Callable
 from dataclasses import dataclass

@@ -3,8 +3,6 @@
 Enabled by QUIRE_SECURED=yes tests/run SUITE. Security tests configure their own.
 """
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 from urllib.parse import urlencode

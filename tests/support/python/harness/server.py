@@ -1,7 +1,5 @@
 """Starts, stops, kills and restarts a Quire or MongoDB process with its own data directory."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Workloads on the database `shop` that check replication while a test operates on a replica set."""
 
-from __future__ import annotations
-
 import random
 import threading
 from collections.abc import Iterator

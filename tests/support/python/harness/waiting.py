@@ -1,20 +1,15 @@
 """Polls for a condition, so that tests need no fixed sleeps."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
-from typing import TypeVar
 
 from pymongo.errors import PyMongoError
 
 # Seconds to wait for a start, an election or a copy. It only detects a hang, so it allows for a busy machine.
 TIMEOUT = 180.0
 
-Value = TypeVar("Value")
 
-
-def until(condition: Callable[[], Value], what: str, timeout: float = 10.0) -> Value:
+def until[Value](condition: Callable[[], Value], what: str, timeout: float = 10.0) -> Value:
     """Returns the condition's first true value."""
     deadline = time.monotonic() + timeout
     while True:
@@ -25,7 +20,7 @@ def until(condition: Callable[[], Value], what: str, timeout: float = 10.0) -> V
         time.sleep(0.02)
 
 
-def eventually(condition: Callable[[], Value], what: str) -> Value:
+def eventually[Value](condition: Callable[[], Value], what: str) -> Value:
     """Like `until`, but also waits through the errors that elections and restarts cause."""
 
     def attempt() -> Value | None:

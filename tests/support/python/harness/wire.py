@@ -1,7 +1,5 @@
 """OP_MSG framing, for tests that control a connection themselves."""
 
-from __future__ import annotations
-
 import struct
 import zlib
 from collections.abc import Mapping

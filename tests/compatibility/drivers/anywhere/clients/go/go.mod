@@ -1,5 +1,5 @@
 module client
 
-go 1.24
+go 1.27
 
-require go.mongodb.org/mongo-driver/v2 v2.10.1
+require go.mongodb.org/mongo-driver/v2 v2.11.0
