@@ -34,6 +34,7 @@ const CHECKS = {
   topologies: (wanted, { topology }) =>
     !wanted.includes(topology) && [CLASS.requirement, `topology ${wanted.join(' or ')}`],
   serverless: wanted => wanted === 'require' && [CLASS.requirement, 'serverless'],
+  dsc: wanted => wanted === 'require' && [CLASS.requirement, 'disaggregated storage'],
   csfle: wanted => wanted && [CLASS.driver, 'client-side encryption'],
   auth: (wanted, { authenticates }) =>
     wanted !== authenticates &&

@@ -243,7 +243,9 @@ def projects(job: Job) -> None:
         "@entria/graphql-mongoose-loader@4.3.2",
         "2a4f9509813c016c00486b8caa7b0399a82c56f96dbd7a7397d2819edd31fb03",
     )
-    job.check("graphql-mongoose-loader", "node", "../node_modules/jest/bin/jest.js", "--ci", cwd=loader)
+    # Its dependencies call functions that Node.js 23 removed.
+    old_node = install.tool(job, "node-22") / "node"
+    job.check("graphql-mongoose-loader", old_node, "../node_modules/jest/bin/jest.js", "--ci", cwd=loader)
 
     use_node_modules(job, TESTS / "ecosystem/harnesses")
     job.check("startup through mongodb-memory-server", "node", "start.js")

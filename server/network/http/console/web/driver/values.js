@@ -21,8 +21,8 @@ function decodeValue(type, bytes) {
   if (type === DOCUMENT) return decode(bytes);
   if (type === ARRAY) return elements(bytes, (value) => value);
   if (type === STRING) return utf8.decode(bytes.subarray(4, -1));
-  if (type === INT32) return new BSON.Int32(BSON.onDemand.NumberUtils.getInt32LE(bytes, 0));
-  if (type === DOUBLE) return new BSON.Double(BSON.onDemand.NumberUtils.getFloat64LE(bytes, 0));
+  if (type === INT32) return new BSON.Int32(BSON.NumberUtils.getInt32LE(bytes, 0));
+  if (type === DOUBLE) return new BSON.Double(BSON.NumberUtils.getFloat64LE(bytes, 0));
   const wrapped = new Uint8Array(bytes.length + 7);
   new DataView(wrapped.buffer).setInt32(0, wrapped.length, true);
   wrapped[4] = type;
