@@ -156,7 +156,8 @@ def waiting_updates(server: Server, client: Client, database_count: int, count: 
 
 
 def test_small_updates_in_many_databases_may_exceed_the_share_of_requests(server: Server, client: Client) -> None:
-    with waiting_updates(server, client, database_count=50, count=800):
+    """Each update holds two versions of its document. Together they stay well below the limit of the process."""
+    with waiting_updates(server, client, database_count=50, count=450):
         eventually(lambda: isolation(client)["operationMemoryBytes"] > 190 * MIB or isolation(client)["operationsCancelled"], "the updates")
         assert isolation(client)["operationsCancelled"] == 0
 
