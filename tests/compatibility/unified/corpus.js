@@ -7,7 +7,7 @@ const { BSON } = require('mongodb');
 const { AREAS } = require('./areas.js');
 
 /** The newest supported schema version. */
-const NEWEST = [1, 26];
+const NEWEST = [1, 30];
 
 /** Throws if the file's schema version is unsupported. */
 function requireKnownVersion({ schemaVersion }) {

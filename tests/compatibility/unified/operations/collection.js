@@ -74,8 +74,11 @@ module.exports = {
   async findOneAndDelete(collection, { filter, ...rest }, context) {
     return collection.findOneAndDelete(filter, operationOptions(rest, context));
   },
-  async createIndex(collection, { keys, ...rest }, context) {
-    return collection.createIndex(keys, operationOptions(rest, context));
+  async createIndex(collection, { keys, name, unique, ...rest }, context) {
+    // Unlike createIndex, this method takes the command's options in the same place in all driver versions.
+    const index = { key: keys, ...(name && { name }), ...(unique && { unique }) };
+    const [created] = await collection.createIndexes([index], operationOptions(rest, context));
+    return created;
   },
   async dropIndex(collection, { name, ...rest }, context) {
     return collection.dropIndex(name, operationOptions(rest, context));

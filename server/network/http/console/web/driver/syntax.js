@@ -70,7 +70,7 @@ function decimal(value) {
 }
 
 const int32 = (it) => BSON.Int32.fromString(String(it));
-const long = (it) => BSON.Long.fromStringStrict(String(it));
+const long = (it) => BSON.Long.fromString(String(it));
 
 const CONSTRUCTORS = {
   __proto__: null,
