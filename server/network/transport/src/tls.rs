@@ -157,7 +157,7 @@ impl TlsContext {
             }
             return Ok(AcceptedStream { stream: MaybeTlsStream::Plain(socket), first, tls: None });
         }
-        let handshaken = self.lanes.limiter_for(caller).run(self.handshake(socket, first));
+        let handshaken = self.lanes.limiter_for(caller).run(caller, self.handshake(socket, first));
         match timeout(HANDSHAKE_MAX, handshaken).await {
             Ok(handshaken) => handshaken.map_err(TlsAcceptError::Failed),
             Err(_) => Err(TlsAcceptError::Failed(io::ErrorKind::TimedOut.into())),
@@ -208,6 +208,7 @@ impl TlsContext {
     pub async fn accept_http<S>(
         &self,
         socket: S,
+        caller: IpAddr,
         time_limit: Duration,
     ) -> io::Result<MaybeTlsStream<S>>
     where
@@ -215,7 +216,7 @@ impl TlsContext {
     {
         let acceptor = TlsAcceptor::from(self.configs().http.clone());
         let accepting = acceptor.accept(LimitedSocket::new(socket));
-        let handshaken = timeout(time_limit, self.lanes.http.run(accepting)).await;
+        let handshaken = timeout(time_limit, self.lanes.http.run(Some(caller), accepting)).await;
         handshaken
             .map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?
             .map(MaybeTlsStream::established)

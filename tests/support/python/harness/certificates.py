@@ -8,8 +8,9 @@ from pathlib import Path
 class Certificates:
     """A CA with a server and a client certificate. Each .pem file holds a certificate and its key."""
 
-    def __init__(self, directory: Path) -> None:
+    def __init__(self, directory: Path, curve: str = "P-256") -> None:
         self.directory = directory
+        self.curve = curve
         self.authority = directory / "authority.pem"
         self._make("authority", "-x509", "-addext", "keyUsage=critical,keyCertSign,cRLSign")
         self.server = self.certify("server", "subjectAltName=DNS:localhost,IP:127.0.0.1")
@@ -17,15 +18,23 @@ class Certificates:
 
     def certify(self, name: str, *extensions: str) -> Path:
         """Issues a certificate with this common name, signed by the CA."""
-        authority = ("-CA", str(self.authority), "-CAkey", str(self.authority))
         added = [word for extension in extensions for word in ("-addext", extension)]
         # A CA certificate would be rejected as a server certificate.
         end = ("-addext", "basicConstraints=critical,CA:FALSE")
-        return self._make(name, "-x509", *authority, *end, *added)
+        return self._make(name, "-x509", *self._signed_by(self.authority), *end, *added)
+
+    def add_intermediate(self, name: str) -> Path:
+        """Creates an intermediate CA, which issues all further certificates."""
+        self.authority = self._make(name, "-x509", *self._signed_by(self.authority))
+        return self.authority
+
+    @staticmethod
+    def _signed_by(authority: Path) -> tuple[str, ...]:
+        return ("-CA", str(authority), "-CAkey", str(authority))
 
     def _make(self, name: str, *words: str) -> Path:
         key, certificate = self.directory / f"{name}.key", self.directory / f"{name}.crt"
-        kind = ("-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-noenc")
+        kind = ("-newkey", "ec", "-pkeyopt", f"ec_paramgen_curve:{self.curve}", "-noenc")
         files = ("-keyout", str(key), "-out", str(certificate))
         subject = ("-subj", f"/O=Quire/CN={name}", "-days", "3650")
         command = ["openssl", "req", *words, *kind, *files, *subject]

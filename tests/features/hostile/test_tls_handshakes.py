@@ -1,0 +1,106 @@
+"""Unauthenticated clients queue many seconds of TLS handshakes.
+
+A delay is measured in the server's CPU time, which a busy machine does not inflate.
+"""
+
+import socket
+import ssl
+from contextlib import ExitStack, suppress
+from pathlib import Path
+
+import pytest
+from attacker import encode
+from observers import LIMIT
+from test_admission import DELAY_MAX_CPU_SECONDS, send_to_all, suspended
+from test_connection_buffers import tls_flags
+from test_mechanisms import spare_connections
+
+from harness.certificates import Certificates
+from harness.replica_set import ReplicaSet
+from harness.server import Server
+
+pytestmark = pytest.mark.tier2
+
+MEMBER_ADDRESS = "127.0.0.1"
+OTHER_ADDRESS = "127.0.0.2"
+CONNECTIONS = 2000
+RECORD_HEADER_BYTES = 5
+
+
+@pytest.fixture(scope="module")
+def certificates(tmp_path_factory: pytest.TempPathFactory) -> Certificates:
+    return Certificates(tmp_path_factory.mktemp("genuine"), curve="P-521")
+
+
+@pytest.fixture(scope="module")
+def forged_chain(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """Each intermediate CA appears twice, so the server checks a signature for each of 16 paths to its own CA."""
+    forger = Certificates(tmp_path_factory.mktemp("forged"), curve="P-521")
+    intermediates = [forger.add_intermediate(name).with_suffix(".crt").read_text() for name in "abcd"]
+    chain = forger.certify("forged")
+    chain.write_text(chain.read_text() + "".join(intermediates * 2))
+    return chain
+
+
+def record_handshake(server: Server, chain: Path) -> tuple[bytes, bytes]:
+    """Returns a client's ClientHello and Certificate messages. TLS 1.2 does not encrypt them, so they can be replayed."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.maximum_version = ssl.TLSVersion.TLSv1_2
+    context.check_hostname = False
+    context.verify_mode = ssl.CERT_NONE
+    context.load_cert_chain(chain)
+    incoming, outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
+    client = context.wrap_bio(incoming, outgoing)
+
+    def next_flight() -> bytes:
+        with suppress(ssl.SSLWantReadError):
+            client.do_handshake()
+        return outgoing.read()
+
+    with socket.create_connection(("127.0.0.1", server.port), 60) as connection:
+        hello = next_flight()
+        connection.sendall(hello)
+        while not (second_flight := next_flight()):
+            incoming.write(connection.recv(65536))
+
+    certificate_length = RECORD_HEADER_BYTES + int.from_bytes(second_flight[3:RECORD_HEADER_BYTES])
+    return hello, second_flight[:certificate_length]
+
+
+def queue_forged_handshakes(server: Server, chain: Path, addresses: list[str], held: ExitStack) -> None:
+    hello, certificate = record_handshake(server, chain)
+    with server.client() as client:
+        assert spare_connections(client) > CONNECTIONS
+
+    sources = addresses * (CONNECTIONS // len(addresses))
+    connections = [held.enter_context(socket.create_connection(("127.0.0.1", server.port), 60, (source, 0))) for source in sources]
+    send_to_all(connections, hello)
+    assert all(connection.recv(65536) for connection in connections)
+    with suspended(server):
+        send_to_all(connections, certificate)
+
+
+def test_established_client_overtakes_handshakes(certificates: Certificates, forged_chain: Path) -> None:
+    """A member's address has permits of its own, so these handshakes can occupy all workers."""
+    with ReplicaSet().start(2, *LIMIT, *tls_flags(certificates)) as cluster, ExitStack() as held:
+        server = cluster.primary()
+        items = cluster.direct(server).bystander.items
+        items.insert_one({})
+        queue_forged_handshakes(server, forged_chain, [MEMBER_ADDRESS, OTHER_ADDRESS], held)
+
+        for _ in range(20):
+            before = server.cpu_seconds()
+            items.insert_one({})
+            assert server.cpu_seconds() - before < DELAY_MAX_CPU_SECONDS
+
+
+def test_new_client_overtakes_handshakes_from_another_address(certificates: Certificates, forged_chain: Path) -> None:
+    context = ssl.create_default_context(cafile=certificates.authority)
+    with Server(*LIMIT, *tls_flags(certificates)) as server, ExitStack() as held:
+        queue_forged_handshakes(server, forged_chain, [OTHER_ADDRESS], held)
+
+        before = server.cpu_seconds()
+        with context.wrap_socket(socket.create_connection(("127.0.0.1", server.port), 60), server_hostname="localhost") as connection:
+            connection.sendall(encode({"ping": 1}))
+            assert connection.recv(1)
+        assert server.cpu_seconds() - before < DELAY_MAX_CPU_SECONDS
