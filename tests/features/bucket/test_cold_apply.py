@@ -12,7 +12,7 @@ from pymongo import WriteConcern
 
 from harness.buckets import assert_equal_states, document, fill, flags, settle
 from harness.replica_set import ReplicaSet
-from harness.server import Server
+from harness.server import TEST_COMMANDS, Server
 from harness.waiting import eventually
 from harness.wire import op_msg
 
@@ -116,10 +116,20 @@ def test_readers_that_wait_for_the_bucket_leave_threads_for_others(tmp_path):
             server.kill()
 
 
-def test_cold_secondaries_apply_writes_during_an_outage(s3, url):
+@pytest.mark.parametrize("primary_has_bucket", [True, False])
+def test_cold_secondaries_apply_writes_during_an_outage(s3, url, primary_has_bucket):
+    bucket = flags(url, 1)[:-1]
     # Only the primary reads the documents that change, so the secondaries do not cache them.
-    with ReplicaSet(auth=True).start(3, *flags(url, 1)[:-1]) as cluster:
+    with ReplicaSet(auth=True).start(3, *(bucket if primary_has_bucket else TEST_COMMANDS)) as cluster:
         primary = cluster.primary()
+        secondaries = cluster.secondaries()
+        if not primary_has_bucket:
+            for secondary in secondaries:
+                secondary.stop()
+                secondary.flags += bucket[len(TEST_COMMANDS) :]
+                secondary.start()
+                cluster.wait_until_healthy()
+
         client = cluster.direct(primary)
         shop = client.get_database("shop", write_concern=WriteConcern(w=3, wtimeout=60_000))
         shop.items.create_index("group")
@@ -127,9 +137,9 @@ def test_cold_secondaries_apply_writes_during_an_outage(s3, url):
         fill(client)
         fill_series(client)
         shop.other.insert_one({})
-        for member in cluster.members:
+        for member in cluster.members if primary_has_bucket else secondaries:
             settle(cluster.direct(member))
-        for secondary in cluster.secondaries():
+        for secondary in secondaries:
             secondary.stop()
             secondary.start()
             shop.other.insert_one({})

@@ -63,6 +63,7 @@ use scheduler::LogScheduler;
 use state_guard::{PublishedState, StateGuard};
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use write_throttle::WriteThrottle;
 
@@ -116,6 +117,7 @@ pub struct Sequencer {
     row_trackers: RowTrackers,
     scheduler: LogScheduler,
     write_throttle: WriteThrottle,
+    peer_uses_object_storage: AtomicBool,
     state: Mutex<State>,
     published: Mutex<PublishedState>,
     releases: Mutex<Vec<Release>>,
@@ -146,6 +148,7 @@ impl Sequencer {
         Sequencer {
             scheduler: LogScheduler::new(&documents, &replica),
             write_throttle: WriteThrottle::default(),
+            peer_uses_object_storage: AtomicBool::new(false),
             documents,
             replica,
             clock,
@@ -455,8 +458,19 @@ impl Sequencer {
         self.long_holds.wait().await;
     }
 
+    /// Records whether another member of the replica set uses object storage.
+    pub fn set_peer_uses_object_storage(&self, is_used: bool) {
+        self.peer_uses_object_storage.store(is_used, Ordering::Relaxed);
+    }
+
+    /// Returns whether log entries must hold the stored data that applying them needs, because a member may have evicted it.
+    fn needs_self_contained_entries(&self) -> bool {
+        self.documents.uses_object_storage()
+            || self.peer_uses_object_storage.load(Ordering::Relaxed)
+    }
+
     fn row_logging(&self) -> RowLogging {
-        if self.documents.uses_object_storage() {
+        if self.needs_self_contained_entries() {
             RowLogging::SelfContained
         } else if self.replica.is_alone() {
             RowLogging::SINGLE_NODE

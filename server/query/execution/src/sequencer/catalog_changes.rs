@@ -33,7 +33,7 @@ impl Sequencer {
         &self,
         plan: impl FnMut(&Catalog) -> Result<(Vec<Effect>, T)>,
     ) -> Result<T> {
-        if self.documents.uses_object_storage() {
+        if self.needs_self_contained_entries() {
             self.documents.layer_contents(false);
         }
         self.change_catalog(plan).await
@@ -132,7 +132,7 @@ impl Sequencer {
         state.control.check_collections_unlocked(&effects)?;
         let replaced = ReplacedEntries::reserve(&catalog, &effects)?;
 
-        if self.documents.uses_object_storage()
+        if self.needs_self_contained_entries()
             && effects.last().is_some_and(Effect::changes_snapshots)
         {
             let (contents, _) = cache_only(|| self.documents.layer_contents(is_all_applied));

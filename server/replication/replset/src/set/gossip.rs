@@ -26,6 +26,7 @@ pub(super) struct Gossip {
     pub(super) frozen: bool,
     /// Whether the sender's compaction backlog leaves no room for writes.
     pub(super) is_backlog_full: bool,
+    pub(super) uses_object_storage: bool,
     pub(super) elected_millis: i64,
     /// Whether the sender requests the receiver's state in reply.
     pub(super) wants_reply: bool,
@@ -48,6 +49,7 @@ impl Gossip {
             "newest": i32::from(self.formats.1.0),
             "frozen": self.frozen,
             "backlogFull": self.is_backlog_full,
+            "objectStorage": self.uses_object_storage,
             "elected": self.elected_millis,
             "asks": self.wants_reply,
         };
@@ -80,6 +82,7 @@ impl Gossip {
             formats: (format("format")?, format("newest")?),
             frozen: flag("frozen")?,
             is_backlog_full: flag("backlogFull") == Some(true),
+            uses_object_storage: flag("objectStorage") == Some(true),
             elected_millis: long("elected")?,
             wants_reply: flag("asks")?,
             detail: match doc.get("detail") {
@@ -127,6 +130,7 @@ impl ReplicaSet {
             formats,
             frozen: self.is_ineligible(&inner),
             is_backlog_full: backlog.is_some_and(|backlog| backlog.free_files() == 0),
+            uses_object_storage: parts.sequencer.documents().uses_object_storage(),
             elected_millis: inner.elected.map_or(0, |elected| elected.at_millis),
             wants_reply,
             detail: Vec::new(),
@@ -181,6 +185,8 @@ impl ReplicaSet {
             if !known {
                 return;
             }
+            self.note_object_storage(&mut inner, from, gossip.uses_object_storage);
+
             let now = Instant::now();
             let since = inner
                 .peer_gossip
@@ -197,6 +203,20 @@ impl ReplicaSet {
             self.send_configuration(from);
         }
         self.progressed.notify();
+    }
+
+    /// Records whether a peer uses object storage, and tells the sequencer whether any current member does.
+    fn note_object_storage(&self, inner: &mut super::Inner, peer: RaftId, is_used: bool) {
+        let members = inner.other_nodes(self.startup.node);
+        let listed = &mut inner.peers_with_object_storage;
+        listed.retain(|node| *node != peer && members.contains(node));
+        if is_used {
+            listed.insert(peer);
+        }
+
+        if let Some(parts) = self.parts.get() {
+            parts.sequencer.set_peer_uses_object_storage(!listed.is_empty());
+        }
     }
 
     /// Asks the leader for the replica set configuration, by gossiping that this member has none.
@@ -253,6 +273,7 @@ mod tests {
             formats: (super::FormatVersion(4), super::FormatVersion(5)),
             frozen: true,
             is_backlog_full: true,
+            uses_object_storage: true,
             elected_millis: 10,
             wants_reply: false,
             detail: vec![1, 2],

@@ -249,7 +249,7 @@ impl Step<'_> {
         let current_row = match self.rows.last(&self.batch, &self.key) {
             Some(BatchOperation::Put { value, .. }) => Some(value.to_vec()),
             Some(_) => None,
-            // A leader that uses object storage logs with `RowLogging::SelfContained`.
+            // The leader logs with `RowLogging::SelfContained` if any member uses object storage.
             None => allow_remote_reads(|| self.below.get(space(KeySpace::Rows), &self.key))?,
         };
         match current_row {
