@@ -13,7 +13,7 @@ from typing import BinaryIO
 import bson
 from bson.raw_bson import RawBSONDocument
 from generator import Attack, Example, Target
-from operands import DATABASE, SEARCH_FIELDS, Document, stored
+from operands import DATABASE, SEARCH_DEFINITION, SEARCH_FIELDS, SYNONYMS, Document, stored
 from pymongo import WriteConcern
 
 from harness.server import Client, Server
@@ -33,10 +33,11 @@ def prepare(root: Client, members: int) -> None:
     """Creates the attacker's user and the shared collections."""
     database = root.get_database(DATABASE, write_concern=WriteConcern(w=members))
     database.command("createUser", USER, pwd=PASSWORD, roles=["dbOwner"])
+    database.synonyms.insert_one({"mappingType": "equivalent", "synonyms": ["a", "b", "a b"]})
     for collection, document in [(database.small, SMALL), (database.large, LARGE)]:
         collection.create_index({"point": "2dsphere"})
         collection.create_index({"title": "text"})
-        collection.create_search_index({"definition": {"mappings": {"fields": SEARCH_FIELDS}}})
+        collection.create_search_index({"definition": {"mappings": {"fields": SEARCH_FIELDS}, "synonyms": SYNONYMS}})
         for number in range(2):
             collection.insert_one({"_id": number, **document})
 
@@ -106,18 +107,25 @@ class Attacker:
         if target == Target.SHARED:
             return "large" if is_large else "small"
         name = f"c{next(collection_numbers)}"
-        if target == Target.OWN:
-            self._connections[0].run({"insert": name, "documents": [LARGE if is_large else SMALL]})
+        primary = self._connections[0]
+        if target in (Target.OWN, Target.INDEXED):
+            primary.run({"insert": name, "documents": [LARGE if is_large else SMALL]})
+        if target == Target.INDEXED:
+            primary.run({"createIndexes": name, "indexes": [{"key": {"number": 1}, "name": "default"}]})
+            primary.run({"createSearchIndexes": name, "indexes": [{"definition": SEARCH_DEFINITION}]})
+        if target == Target.USER_AND_ROLE:
+            primary.run({"createUser": name, "pwd": PASSWORD, "roles": []})
+            primary.run({"createRole": name, "privileges": [], "roles": []})
         return name
 
-    def try_example(self, example: Example) -> str | None:
-        """Runs an example unchanged, and returns its error message."""
+    def try_example(self, example: Example) -> RawBSONDocument | None:
+        """Runs an example unchanged, and returns its error."""
         primary = self._connections[0]
         collection = self._collection(example.target, is_large=False)
         error = error_of(primary.run(example.build(collection, example.operand)))
         if example.target != Target.SHARED:
             primary.run({"drop": collection})
-        return error and error["errmsg"]
+        return error
 
     def send(self, attack: Attack, millis: int) -> list[int]:
         """Returns the error code of each connection's reply, or zero for a success."""

@@ -25,6 +25,8 @@ RECURSIVE_TABLES = {"expression", "field_filter", "top_level_filter", "Search op
 class Target(Enum):
     SHARED = "a collection that is only read, on all members"
     OWN = "a new copy of the data"
+    INDEXED = "a new copy of the data, with an index and a search index"
+    USER_AND_ROLE = "a new user and a new role"
     UNUSED_NAME = "a name that does not exist yet"
 
 
@@ -135,7 +137,8 @@ def stage_examples() -> Iterator[Example]:
 
 def command_examples() -> Iterator[Example]:
     def command(name: str, collection: str, fields: Document) -> Document:
-        return {name: collection} | fields
+        is_admin_command = "$db" in fields
+        return {name: f"{operands.DATABASE}.{collection}" if is_admin_command else collection} | fields
 
     def bare_command(name: str, options: Document, collection: str, value: Any) -> Document:
         return {name: value or collection} | options
@@ -145,6 +148,8 @@ def command_examples() -> Iterator[Example]:
         for table, target in [
             (operands.READ_COMMANDS, Target.SHARED),
             (operands.WRITE_COMMANDS, Target.OWN),
+            (operands.INDEX_COMMANDS, Target.INDEXED),
+            (operands.USER_COMMANDS, Target.USER_AND_ROLE),
             (operands.CREATING_COMMANDS, Target.UNUSED_NAME),
         ]:
             yield from (Example("command", name, fields, build, target) for fields in table.get(name, []))
@@ -173,7 +178,9 @@ def analyzer(role: str, name: str, collection: str, options: Document) -> Docume
 
 def search_examples() -> Iterator[Example]:
     def with_option(build: Callable[..., Document], required: Document, option: str, collection: str, value: Any) -> Document:
-        return build(collection, required | {option: value})
+        options = required | {option: value}
+        options.pop(operands.ALTERNATIVE_SEARCH_OPTIONS.get(option), None)
+        return build(collection, options)
 
     for title, build in {
         "Search operators": lambda name, collection, options: aggregate(collection, {"$search": {name: options}}),

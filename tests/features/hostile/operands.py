@@ -148,11 +148,15 @@ STAGES = {
 QUERY = {"array": {"$in": [1]}}
 PIPELINE = [{"$set": {"x": "$array"}}]
 PRIVILEGE = {"resource": {"db": DATABASE, "collection": "c"}, "actions": ["find"]}
+SYNONYMS = [{"name": "a", "analyzer": "lucene.standard", "source": {"collection": "synonyms"}}]
+SEARCH_DEFINITION = {"mappings": {"dynamic": True}, "synonyms": SYNONYMS, "storedSource": {"include": ["title"]}}
 READ_COMMANDS = {
     "aggregate": [{"pipeline": PIPELINE, "let": {"x": [1]}, "cursor": {"batchSize": 0}}],
     "count": [{"query": QUERY, "hint": {"_id": 1}}],
     "currentOp": [{"currentOp": 1, "$ownOps": True, "$or": [{"ns": "a"}], "$db": "admin"}],
+    "dataSize": [{"dataSize": f"{DATABASE}.large", "keyPattern": {"_id": 1}, "min": {"_id": 0}, "max": {"_id": 9}}],
     "dbHash": [{"dbHash": 1, "collections": ["large"]}],
+    "dbStats": [{"dbStats": 1, "scale": 1}],
     "distinct": [{"key": "array", "query": QUERY}],
     "endSessions": [{"endSessions": [SESSION]}],
     "explain": [
@@ -162,6 +166,8 @@ READ_COMMANDS = {
     "find": [{"filter": QUERY, "sort": {"array": 1}, "projection": {"x": "$array"}, "collation": {"locale": "de"}, "batchSize": 1}],
     "hello": [{"hello": 1, "compression": ["zlib"], "saslSupportedMechs": "a.b"}],
     "killCursors": [{"cursors": [Int64(1)]}],
+    "killOp": [{"killOp": 1, "op": 2**30, "$db": "admin"}],
+    "killSessions": [{"killSessions": [SESSION]}],
     "listCollections": [{"listCollections": 1, "filter": {"a": 1}}],
     "mapReduce": [
         {
@@ -172,26 +178,44 @@ READ_COMMANDS = {
         }
     ],
     "ping": [{"ping": 1, "comment": {"a": [1]}, "$readPreference": {"mode": "nearest", "tags": [{"a": "b"}]}}],
+    "profile": [{"profile": 0, "filter": {"$or": [{"ns": "a"}]}}],
+    "quireAdviseIndex": [{"quireAdviseIndex": {"find": "large", "filter": {"$or": [QUERY]}, "sort": {"number": 1}}}],
     "refreshSessions": [{"refreshSessions": [SESSION]}],
     "rolesInfo": [{"rolesInfo": ["dbOwner"], "showPrivileges": True}],
+    "saslStart": [{"saslStart": 1, "mechanism": "SCRAM-SHA-256", "payload": b"n,,n=hostile,r=a", "options": {"skipEmptyExchange": True}}],
     "usersInfo": [{"usersInfo": ["hostile"]}],
 }
 WRITE_COMMANDS = {
     "bulkWrite": [
         {"bulkWrite": 1, "ops": [{"insert": 0, "document": {"a": 1}}], "nsInfo": [{"ns": f"{DATABASE}.output"}], "$db": "admin"}
     ],
+    "cloneCollectionAsCapped": [{"toCollection": "capped", "size": 4096}],
     "collMod": [{"validator": {"$or": [{"a": 1}]}, "validationAction": "warn"}],
     "convertToCapped": [{"size": 4096}],
+    "createIndexes": [{"indexes": [{"key": {"number": 1}, "name": "i", "partialFilterExpression": QUERY, "collation": {"locale": "de"}}]}],
+    "createSearchIndexes": [{"indexes": [{"name": "i", "definition": SEARCH_DEFINITION}]}],
     "delete": [{"deletes": [{"q": QUERY, "limit": 0}]}],
     "findAndModify": [{"query": QUERY, "update": PIPELINE, "fields": {"x": 1}, "upsert": True}],
     "insert": [{"documents": [{"_id": 1, "a": [1]}], "ordered": False}],
     "planCacheSetFilter": [{"query": QUERY, "indexes": [{"_id": 1}]}],
+    "renameCollection": [{"to": f"{DATABASE}.renamed", "dropTarget": True, "$db": "admin"}],
     "update": [{"updates": [{"q": {"number": 1}, "u": {"$set": {"array.$[x]": 1}}, "arrayFilters": [{"x": 1}], "upsert": True}]}],
 }
 CREATING_COMMANDS = {
     "create": [{"viewOn": "small", "pipeline": PIPELINE}, {"validator": QUERY}, {"timeseries": {"timeField": "date", "metaField": "m"}}],
     "createRole": [{"privileges": [PRIVILEGE], "roles": ["read"]}],
     "createUser": [{"pwd": "a", "roles": ["read"], "customData": {"a": [1]}}],
+}
+INDEX_COMMANDS = {
+    "dropIndexes": [{"index": ["default"]}, {"index": {"number": 1}}],
+    "dropSearchIndex": [{"name": "default"}],
+    "updateSearchIndex": [{"name": "default", "definition": SEARCH_DEFINITION}],
+}
+USER_COMMANDS = {
+    **dict.fromkeys(["grantPrivilegesToRole", "revokePrivilegesFromRole"], [{"privileges": [PRIVILEGE]}]),
+    **dict.fromkeys(["grantRolesToRole", "grantRolesToUser", "revokeRolesFromRole", "revokeRolesFromUser"], [{"roles": ["read"]}]),
+    **dict.fromkeys(["dropRole", "dropUser"], [{"comment": "a"}]),
+    "updateUser": [{"pwd": "a", "customData": {"a": [1]}, "authenticationRestrictions": [{"clientSource": ["127.0.0.1"]}]}],
 }
 
 # Search options by name. An entry gets its required options, and each of the others in turn.
@@ -209,7 +233,17 @@ OPTIONAL_SEARCH_OPTIONS = {
     **dict.fromkeys(["fields", "multi"], {"a": {"type": "string"}}),
     **{"fuzzy": {"maxEdits": 2, "maxExpansions": 9}, "score": {"function": {"add": [{"constant": 1}, {"constant": 1}]}}},
     **{"ignoredTags": ["a"], "protectedWords": {"words": ["a"]}, "tokenization": "nGram", "hnswOptions": {"maxEdges": 16}},
+    **dict.fromkeys(["exact", "foldDiacritics", "ignoreCase", "indexDoubles", "indexIntegers", "indexShapes", "store"], True),
+    **dict.fromkeys(["analyzer", "searchAnalyzer"], "lucene.english"),
+    **dict.fromkeys(["norms", "originalTokens", "termNotInBounds"], "include"),
+    **{"box": {"bottomLeft": POINT, "topRight": {"type": "Point", "coordinates": [2, 2]}}, "circle": {"center": POINT, "radius": 9}},
+    **{"doesNotAffect": ["a"], "matchCriteria": "all", "minimumShouldMatch": 1, "synonyms": "a", "tokenOrder": "sequential"},
+    **{"indexOptions": "offsets", "normalizer": "lowercase", "representation": "int64", "similarity": {"type": "bm25"}},
+    **{"indexingMethod": "flat", "quantization": "scalar", "storedSource": {"include": ["k"]}},
+    **{"delimiterOptions": {"concatenateAll": True, "preserveOriginal": True}, "normalizationForm": "nfkd"},
 }
+# Options that take the place of a required one.
+ALTERNATIVE_SEARCH_OPTIONS = {"box": "geometry", "circle": "geometry", "exact": "numCandidates", "gt": "gte"}
 # Options that differ for one entry. None omits an option.
 SEARCH_OVERRIDES = {
     **dict.fromkeys(["equals", "near", "range"], {"path": "number"}),

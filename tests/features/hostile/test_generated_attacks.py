@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import ExitStack, closing, contextmanager
 from decimal import Decimal
+from statistics import median
 from tempfile import TemporaryDirectory
 
 import generator
@@ -32,12 +33,16 @@ FLAGS = (*LIMIT, "--emulateVersion", "9.0")
 ATTACKERS = 4
 CONNECTIONS_TO_PRIMARY = 6
 MAX_TIME_MILLIS = 1000
+ROUND_MAX_CPU_SECONDS = 10
 INTERNAL_ERROR = 1
+UNAUTHORIZED = 13
+COMMAND_NOT_FOUND = 59
 
-# Many commands need privileges that the attacker lacks, and a search option may reject the generic value.
-TABLES_WITH_REJECTIONS = {"command", "search option"}
-# These need another operator beside them, or privileges that the attacker lacks.
+# These need another operator beside them, an earlier request, an unsupported feature, or privileges that the attacker lacks.
 ALWAYS_REJECTED = {
+    *(f"command {name}" for name in ["abortTransaction", "commitTransaction", "getMore", "saslContinue", "setIndexCommitQuorum"]),
+    *(f"command {name}" for name in ["authenticate", "cleanupStructuredEncryptionData", "compactStructuredEncryptionData", "reIndex"]),
+    *(f"search option {name} of search operators" for name in ["model", "query"]),
     *(f"field_filter {name}" for name in ["$maxDistance", "$minDistance", "$options"]),
     *(f"stage {name}" for name in ["$changeStreamSplitLargeEvent", "$indexStats", "$listSessions", "$querySettings", "$queryStats"]),
     *(f"Search operators {name}" for name in ["hasAncestor", "hasRoot"]),
@@ -91,8 +96,13 @@ def examples() -> list[Example]:
                 errors = [attacker.try_example(example) for example in candidates]
                 valid = [example for example, error in zip(candidates, errors, strict=True) if error is None]
                 chosen += generator.choose(candidates, valid)
-                if not valid and candidates[0].table not in TABLES_WITH_REJECTIONS and entry not in ALWAYS_REJECTED:
-                    rejected[entry] = errors[0]
+                if valid or entry in ALWAYS_REJECTED:
+                    continue
+
+                # The attacker may not run most administrative commands, and test commands are disabled.
+                is_unavailable = all(error["code"] in (UNAUTHORIZED, COMMAND_NOT_FOUND) for error in errors)
+                if not (is_unavailable and candidates[0].table == "command"):
+                    rejected[entry] = [error["errmsg"] for error in errors]
 
     assert not rejected, "these entries need a valid operand in operands.py"
     return chosen
@@ -126,6 +136,14 @@ def check_memory(members: list[Server], attackers: list[Attacker]) -> None:
     assert max(used) <= TOLERATED_MIB, "\n".join([f"{used} MiB during:", *(str(attacker.current) for attacker in attackers)])
 
 
+def check_bystander(bystander: Bystander, primary: Server, attackers: list[Attacker], delays: list[float]) -> None:
+    """Adds the duration of one round to `delays`. It is measured in the primary's CPU time, which a busy machine does not inflate."""
+    before = primary.cpu_seconds()
+    bystander.work()
+    delays.append(primary.cpu_seconds() - before)
+    assert delays[-1] <= ROUND_MAX_CPU_SECONDS, "\n".join(["the bystander starved during:", *(str(attacker.current) for attacker in attackers)])
+
+
 @contextmanager
 def audited_cluster() -> Iterator[ReplicaSet]:
     with TemporaryDirectory() as directory, ReplicaSet(auth=True) as cluster:
@@ -142,12 +160,18 @@ def attack_and_restart(attacks: list[Attack]) -> None:
         attackers = [Attacker(targets) for _ in range(ATTACKERS)]
 
         queue = iter(attacks)
-        checks = [bystander.work, lambda: check_memory(cluster.members, attackers), lambda: check_term(cluster, first_term)]
+        delays: list[float] = []
+        checks = [
+            lambda: check_bystander(bystander, targets[0], attackers, delays),
+            lambda: check_memory(cluster.members, attackers),
+            lambda: check_term(cluster, first_term),
+        ]
         with ExitStack() as observing, ThreadPoolExecutor(ATTACKERS) as threads:
             observers = [observing.enter_context(repeating(check)) for check in checks]
             outcomes = sum(threads.map(lambda attacker: send_attacks(attacker, queue, observers), attackers), Counter())
         peaks = [round(memory_mib(member)) for member in cluster.members]
-        print(f"{len(attacks)} attacks, replies {outcomes.most_common(6)}, peaks {peaks} MiB, {bystander.rounds} rounds of the bystander")
+        print(f"{len(attacks)} attacks, replies {outcomes.most_common(6)}, peaks {peaks} MiB")
+        print(f"{len(delays)} rounds of the bystander, median {median(delays):.2f} s, longest {max(delays):.2f} s of CPU time")
         check_memory(cluster.members, attackers)
         check_term(cluster, first_term)
 
