@@ -177,7 +177,7 @@ fmt: prepare-build ## Format the code
 
 test-long: prepare-long build next-format ## Tier 3: packages, containers and advisories, and a search for bugs with fresh seeds
 	@$(ALL_OF) suite-packages test-deploy audit fresh-differential fresh-security long-scaling long-backup long-migration \
-		long-hostile long-search long-bucket long-release evicted-suites models sim chaos fuzz \
+		long-hostile long-search long-bucket long-release planted-leak evicted-suites models sim chaos fuzz \
 		QUIRE_BIN="$(QUIRED)" SIM_SECONDS=$(LONG_SECONDS) CHAOS_SECONDS=$(LONG_SECONDS) MEMBERS=5 SECURED=yes
 
 test-deploy: prepare-packages build ## Test the image and the Compose cluster on a Docker engine
@@ -195,6 +195,9 @@ fresh-security:
 
 long-%:
 	QUIRE_LONG=1 tests/run $*
+
+planted-leak:
+	QUIRE_LONG=1 QUIRE_SOAK_LEAK=1 tests/run release test_soak.py
 
 evicted-suites:
 	tests/run bucket evicted_suites.py
