@@ -131,7 +131,10 @@ mod tests {
         let bystander = tokio::spawn(async move {
             while let before @ ..FLOOD = finished.load(Ordering::Relaxed) {
                 yield_now().await;
-                assert!(finished.load(Ordering::Relaxed) - before <= 1);
+
+                // Tokio resumes the tasks that have yielded in reverse order.
+                let overtaken_by = finished.load(Ordering::Relaxed) - before;
+                assert!(overtaken_by <= 2, "{overtaken_by} handshakes ran first");
             }
         });
         bystander.await.unwrap();

@@ -1,12 +1,12 @@
 //! Tests of how writers share the log.
 
 use crate::node::{SequencingNode, block_on, block_on_unless, block_on_wakeup, node, poll};
-use crate::statements::{Attempts, TestIdentities};
+use crate::statements::{Attempts, Statement, TestIdentities};
 use quire_bson::{DocBuf, Document, doc};
 use quire_documents::Namespace;
 use quire_engine::{EngineCall, EngineError, EngineFault};
 use quire_errors::{Code, Result};
-use quire_execution::writes::{InsertOptions, InsertOutcome, WriteContext, insert};
+use quire_execution::writes::{CommitBacklog, InsertOptions, InsertOutcome, WriteContext, insert};
 use quire_execution::{CommitDeadline, LogShare, Sequenced, set_blocking_hook};
 use quire_memory::Tenant;
 use std::sync::Arc;
@@ -86,6 +86,38 @@ fn short_write_overtakes_bulk_writers() {
 
     assert_eq!(order.len(), 12_001);
     assert!(order[..=3000].contains(&0));
+}
+
+#[test]
+fn short_write_overtakes_update_many_and_delete_many() {
+    const ROWS: i32 = 50_000;
+    // The window usually holds about 5,000 rows. A busy machine can enlarge it to 17,000, and one entry can exceed it by as many.
+    const QUEUED_ROWS_MAX: usize = 34_000;
+
+    for statement in [Statement::Update { multi: true }, Statement::Delete { multi: true }] {
+        let node = node();
+        let deadline = CommitDeadline::unlimited();
+        block_on(insert_many(&node, documents(1, ROWS, 100), &deadline)).unwrap();
+        let unchanged_rows = || {
+            let rows = node.rows("c");
+            rows.iter().filter(|row| row.contains_key("writer") && !row.contains_key("n")).count()
+        };
+
+        // The bulk write proposes as much as it may, and then pauses until the short write is applied.
+        let blocker = block_log(&node);
+        let backlog = CommitBacklog::default();
+        let mut bulk = Box::pin(statement.run(&node, doc! {"writer": 1}, Some(&backlog)));
+        assert!((0..200).all(|_| poll(&mut bulk).is_none()));
+        let mut short = Box::pin(insert_many(&node, vec![doc! {}], &deadline));
+        assert!(poll(&mut short).is_none());
+        drop(blocker);
+        block_on(short).unwrap();
+
+        let rows_before = ROWS as usize - unchanged_rows();
+        assert!((1..=QUEUED_ROWS_MAX).contains(&rows_before), "{statement:?}: {rows_before} rows");
+        block_on(bulk).unwrap();
+        assert_eq!(unchanged_rows(), 0);
+    }
 }
 
 #[test]

@@ -48,7 +48,7 @@ type StatementOutput = (u64, Option<Document>);
 
 /// A statement that targets `{_id: 1, v: 1}` and has no effect if `v` differs.
 #[derive(Clone, Copy, Debug)]
-enum Statement {
+pub enum Statement {
     Update { multi: bool },
     Delete { multi: bool },
     FindAndModify,
@@ -65,7 +65,7 @@ const STATEMENTS: [Statement; 6] = [
 ];
 
 impl Statement {
-    async fn run(
+    pub async fn run(
         self,
         node: &SequencingNode,
         filter: Document,
