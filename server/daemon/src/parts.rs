@@ -213,6 +213,7 @@ pub(crate) fn workspace(
 }
 
 pub(crate) fn memory(settings: &Settings) -> Arc<MemoryBudget> {
+    memory_limit::warn_of_oversized_shares(settings);
     Arc::new(memory_limit::budget(settings, release_free_pages))
 }
 

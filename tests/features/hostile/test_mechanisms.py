@@ -763,6 +763,14 @@ def test_sessions_with_large_results_obey_the_limit(server: Server, client: Clie
         assert restarted.hostile.items.find_one({}, {"n": 1})["n"] == len(sessions)
 
 
+@pytest.mark.parametrize("setting", ["--wiredTigerCacheSizeGB", "--requestMemoryGB"])
+@pytest.mark.parametrize("gigabytes", [0.25, 2])
+def test_share_beyond_the_limit_causes_a_warning(setting: str, gigabytes: float) -> None:
+    with Server(*LIMIT, setting, str(gigabytes)) as server, server.client() as client:
+        warnings = "".join(client.admin.command("getLog", "startupWarnings")["log"])
+        assert (setting in warnings) == (gigabytes > 0.5)
+
+
 def spare_connections(client: Client) -> int:
     _, descriptors = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (descriptors, descriptors))

@@ -28,6 +28,27 @@ pub fn cache_bytes(settings: &Settings) -> Option<u64> {
     settings.storage.cache_bytes.or((share < DEFAULT_CACHE_BYTES).then_some(share))
 }
 
+/// Warns of each configured share of memory that the limit keeps the server from using in full.
+pub fn warn_of_oversized_shares(settings: &Settings) {
+    let limit = limit_bytes(settings);
+    let shares = [
+        ("--wiredTigerCacheSizeGB", settings.storage.cache_bytes),
+        ("--requestMemoryGB", settings.request_memory_bytes),
+    ];
+
+    for (setting, _) in shares.iter().filter(|(_, bytes)| bytes.is_some_and(|bytes| bytes >= limit))
+    {
+        tracing::warn!(
+            target: "CONTROL",
+            id = 7_148_402,
+            tag = "startupWarnings",
+            setting,
+            memoryLimitBytes = limit,
+            "The setting does not fit into the memory limit, which takes precedence; lower it, or raise --memoryLimitGB"
+        );
+    }
+}
+
 /// Returns how many connections fit the limit. Each can hold a short message and its TLS buffers without a reservation.
 pub fn connections_max(settings: &Settings) -> u64 {
     const LIMIT_BYTES_PER_CONNECTION: u64 = 96 << 10;
