@@ -155,6 +155,8 @@ impl ReplicaSet {
             }
             inner.gossip_is_due = false;
             inner.last_gossip = Some(Instant::now());
+            // No gossip arrives after the last peer has been removed.
+            self.publish_object_storage_use(&mut inner);
             (inner.other_nodes(self.startup.node), regular)
         };
         let Some(gossip) = self.gossip_of(was_regular) else { return };
@@ -185,7 +187,13 @@ impl ReplicaSet {
             if !known {
                 return;
             }
-            self.note_object_storage(&mut inner, from, gossip.uses_object_storage);
+
+            if gossip.uses_object_storage {
+                inner.peers_with_object_storage.insert(from);
+            } else {
+                inner.peers_with_object_storage.remove(&from);
+            }
+            self.publish_object_storage_use(&mut inner);
 
             let now = Instant::now();
             let since = inner
@@ -205,14 +213,11 @@ impl ReplicaSet {
         self.progressed.notify();
     }
 
-    /// Records whether a peer uses object storage, and tells the sequencer whether any current member does.
-    fn note_object_storage(&self, inner: &mut super::Inner, peer: RaftId, is_used: bool) {
+    /// Tells the sequencer whether another current member uses object storage.
+    fn publish_object_storage_use(&self, inner: &mut super::Inner) {
         let members = inner.other_nodes(self.startup.node);
         let listed = &mut inner.peers_with_object_storage;
-        listed.retain(|node| *node != peer && members.contains(node));
-        if is_used {
-            listed.insert(peer);
-        }
+        listed.retain(|node| members.contains(node));
 
         if let Some(parts) = self.parts.get() {
             parts.sequencer.set_peer_uses_object_storage(!listed.is_empty());
