@@ -7,6 +7,7 @@ import os
 import random
 import signal
 import socket
+import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 
@@ -17,6 +18,7 @@ from operands import Document
 from test_mechanisms import send_without_reading, spare_connections
 
 from harness.programs import reserve_port
+from harness.replica_set import ReplicaSet
 from harness.server import Client, Server
 from harness.waiting import eventually
 from harness.wire import EXHAUST_ALLOWED, MORE_TO_COME, op_compressed, op_msg
@@ -164,6 +166,20 @@ def test_closed_connections_leave_the_queue() -> None:
 
         wait_until_half_are_closed(client)
         assert client.admin.command("serverStatus")["opcounters"]["query"] < 2500
+
+
+def test_silent_connections_leave_room_for_a_member() -> None:
+    """A connection beyond the limit is closed at once, unless it gets a second to identify itself as a member."""
+    with ReplicaSet().start(2, "--maxConns", "20") as cluster, ExitStack() as held:
+        server = cluster.primary()
+        with suspended(server):
+            for _ in range(300):
+                held.enter_context(socket.create_connection(("127.0.0.1", server.port), 60, ("127.0.0.2", 0)))
+            from_member_address = held.enter_context(socket.create_connection(("127.0.0.1", server.port), 60))
+            resumed = time.monotonic()
+
+        assert not from_member_address.recv(1)
+        assert time.monotonic() - resumed >= 1
 
 
 def test_queued_unacknowledged_writes_survive_a_disconnect() -> None:

@@ -1,8 +1,9 @@
-"""Unauthenticated clients queue many seconds of TLS handshakes.
+"""TLS handshakes, which need no authentication, share the CPUs and the connection limit with all other clients.
 
 A delay is measured in the server's CPU time, which a busy machine does not inflate.
 """
 
+import os
 import socket
 import ssl
 from contextlib import ExitStack, suppress
@@ -11,13 +12,15 @@ from pathlib import Path
 import pytest
 from attacker import encode
 from observers import LIMIT
-from test_admission import DELAY_MAX_CPU_SECONDS, send_to_all, suspended
+from test_admission import DELAY_MAX_CPU_SECONDS, connect, restrict_cpus, send_to_all, suspended
 from test_connection_buffers import tls_flags
 from test_mechanisms import spare_connections
 
 from harness.certificates import Certificates
 from harness.replica_set import ReplicaSet
-from harness.server import Server
+from harness.server import TEST_COMMANDS, Server
+from harness.waiting import eventually
+from harness.wire import MORE_TO_COME
 
 pytestmark = pytest.mark.tier2
 
@@ -67,13 +70,16 @@ def record_handshake(server: Server, chain: Path) -> tuple[bytes, bytes]:
     return hello, second_flight[:certificate_length]
 
 
+def open_connections(server: Server, sources: list[str], held: ExitStack) -> list[socket.socket]:
+    return [held.enter_context(socket.create_connection(("127.0.0.1", server.port), 60, (source, 0))) for source in sources]
+
+
 def queue_forged_handshakes(server: Server, chain: Path, addresses: list[str], held: ExitStack) -> None:
     hello, certificate = record_handshake(server, chain)
     with server.client() as client:
         assert spare_connections(client) > CONNECTIONS
 
-    sources = addresses * (CONNECTIONS // len(addresses))
-    connections = [held.enter_context(socket.create_connection(("127.0.0.1", server.port), 60, (source, 0))) for source in sources]
+    connections = open_connections(server, addresses * (CONNECTIONS // len(addresses)), held)
     send_to_all(connections, hello)
     assert all(connection.recv(65536) for connection in connections)
     with suspended(server):
@@ -81,7 +87,7 @@ def queue_forged_handshakes(server: Server, chain: Path, addresses: list[str], h
 
 
 def test_established_client_overtakes_handshakes(certificates: Certificates, forged_chain: Path) -> None:
-    """A member's address has permits of its own, so these handshakes can occupy all workers."""
+    """A member's address has a share of its own, so the attacker uses both kinds."""
     with ReplicaSet().start(2, *LIMIT, *tls_flags(certificates)) as cluster, ExitStack() as held:
         server = cluster.primary()
         items = cluster.direct(server).bystander.items
@@ -104,3 +110,28 @@ def test_new_client_overtakes_handshakes_from_another_address(certificates: Cert
             connection.sendall(encode({"ping": 1}))
             assert connection.recv(1)
         assert server.cpu_seconds() - before < DELAY_MAX_CPU_SECONDS
+
+
+def test_handshakes_get_cpu_time_beside_a_database_with_long_steps(certificates: Certificates, forged_chain: Path) -> None:
+    """With one handshake for each of the database's steps, these would take 16 seconds."""
+    with Server(*LIMIT, *TEST_COMMANDS, *tls_flags(certificates)) as server, ExitStack() as held:
+        hello, _ = record_handshake(server, forged_chain)
+        connections = open_connections(server, [OTHER_ADDRESS] * 200, held)
+        send_to_all(connect(server, held, 2 * os.cpu_count()), encode({"quireDefect": "spin", "forMillis": 80}, MORE_TO_COME) * 500)
+
+        before = server.cpu_seconds()
+        send_to_all(connections, hello)
+        assert all(connection.recv(1) for connection in connections)
+        assert server.cpu_seconds() - before < DELAY_MAX_CPU_SECONDS * os.cpu_count()
+        server.kill()
+
+
+def test_closed_connections_leave_the_queue_of_handshakes(certificates: Certificates, forged_chain: Path) -> None:
+    with Server(*LIMIT, *tls_flags(certificates)) as server, server.client() as client:
+        with ExitStack() as held:
+            restrict_cpus(server, 1)
+            queue_forged_handshakes(server, forged_chain, [OTHER_ADDRESS], held)
+
+        before = server.cpu_seconds()
+        eventually(lambda: client.admin.command("serverStatus")["connections"]["current"] < 20, "the connections to close")
+        assert server.cpu_seconds() - before < 2 * DELAY_MAX_CPU_SECONDS

@@ -173,6 +173,10 @@ impl Client {
 
     /// Asks for the connection to continue without its client. Returns whether the tenant's quota allows that.
     pub fn try_linger(&self) -> bool {
+        // The client has sent no request yet.
+        if self.last_tenant().is_tls_handshake() {
+            return false;
+        }
         let Some(quota) = &self.lingering_quota else { return true };
 
         let mut claim = self.lingering.lock();

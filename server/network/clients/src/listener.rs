@@ -23,10 +23,10 @@ use quire_security::access_control::{may_log_connection, pre_auth_limits};
 use quire_server_state::Server;
 use quire_tasks::cpu_stalls::{self, Activity};
 use quire_tasks::run_essential;
+use quire_threads::worker_admission::WORKERS;
 use quire_transport::socket::{SharedSocket, Socket, SocketHalf};
-use quire_transport::tls::{MaybeTlsStream, TlsAcceptError, TlsContext};
+use quire_transport::tls::{AcceptedStream, FirstBytes, MaybeTlsStream, TlsContext};
 use std::fs::Permissions;
-use std::future::poll_fn;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::os::unix::fs::PermissionsExt;
@@ -47,7 +47,7 @@ const BACKLOG: u32 = 1024;
 const RESERVED_FOR_OPERATORS: u64 = 16;
 
 /// Maximum number of excess connections kept open to see whether they come from replica set
-/// members.
+/// members. As many again are reserved for the members' known addresses.
 const UNDECIDED_MAX: u64 = 64;
 
 pub struct Listeners {
@@ -348,7 +348,7 @@ impl Acceptor {
                 "Connection refused because there are too many open connections"
             );
         };
-        let Some(undecided) = self.undecided() else { return reject() };
+        let Some(undecided) = self.undecided(remote) else { return reject() };
         let (acceptor, client) = (self.clone(), Arc::new(Client::new(0, remote)));
         tokio::spawn(async move {
             if !acceptor.serve_member(stream, &client, undecided).await {
@@ -360,11 +360,12 @@ impl Acceptor {
 
     /// Admits a connection over the limit while the server checks whether the client is a replica
     /// set member. Returns `None` if too many checks are pending.
-    fn undecided(&self) -> Option<Undecided> {
+    fn undecided(&self, remote: Option<SocketAddr>) -> Option<Undecided> {
         self.links.as_ref()?;
         let undecided = Undecided { traffic: self.traffic.clone() };
         let others = self.traffic.undecided.fetch_add(1, Ordering::Relaxed);
-        (others < UNDECIDED_MAX).then_some(undecided)
+        let limit = if self.is_member_address(remote) { 2 * UNDECIDED_MAX } else { UNDECIDED_MAX };
+        (others < limit).then_some(undecided)
     }
 
     fn connection<S>(&self, stream: S, client: Arc<Client>) -> ServedConnection<S>
@@ -391,26 +392,48 @@ impl Acceptor {
             return Ok(self.connection(MaybeTlsStream::Plain(stream), client.clone()));
         };
         // The handshake future is boxed to keep every connection's task small.
-        let caller = client.remote.map(|remote| remote.ip());
-        let mut accepting = Box::pin(tls.accept(stream, caller));
-        let handshaking = poll_fn(|cx| client.memory.enter(|| accepting.as_mut().poll(cx)));
+        let handshaking = Box::pin(self.accept_tls(tls, stream, client));
         let greeted = match pre_auth_limits(self.server.security(), client, false) {
-            None => handshaking.await,
+            None => handshaking.await?,
             Some(bounds) => match tokio::time::timeout(bounds.idle_timeout, handshaking).await {
-                Ok(greeted) => greeted,
+                Ok(greeted) => greeted?,
                 Err(_) => return Err(CloseReason::IdleTimeout),
             },
         };
-        let greeted = greeted.map_err(|error| match error {
-            TlsAcceptError::Disconnected => CloseReason::PeerLeft,
-            other => CloseReason::NotEncrypted(other),
-        })?;
         if let Some(tls_info) = greeted.tls {
             client.note_tls(tls_info);
+            client.note_tenant(tenant);
         }
         let mut connection = self.connection(greeted.stream, client.clone());
         connection.begin_with(&greeted.first);
         Ok(connection)
+    }
+
+    /// Detects TLS and performs the handshake, under admission control.
+    async fn accept_tls<S: Socket>(
+        &self,
+        tls: &TlsContext,
+        mut stream: S,
+        client: &Client,
+    ) -> Result<AcceptedStream<S>, CloseReason> {
+        let accepting = pin!(async {
+            let first = FirstBytes::read(&mut stream).await.map_err(|_| CloseReason::PeerLeft)?;
+            if first.is_tls {
+                let is_member = self.is_member_address(client.remote);
+                let tenant = if is_member { Tenant::MEMBER_TLS } else { Tenant::CLIENT_TLS };
+                WORKERS.continue_for(client, || tenant).await;
+            }
+
+            let caller = client.remote.map(|remote| remote.ip());
+            tls.accept(stream, first, caller).await.map_err(CloseReason::NotEncrypted)
+        });
+
+        WORKERS.run(client, accepting).await?
+    }
+
+    fn is_member_address(&self, remote: Option<SocketAddr>) -> bool {
+        let known = self.links.as_ref().zip(remote);
+        known.is_some_and(|(links, remote)| links.is_member_address(remote.ip()))
     }
 
     async fn admit<S: Socket>(&self, stream: S, client: &Arc<Client>) -> CloseReason {
@@ -535,7 +558,7 @@ impl Acceptor {
     where
         S: Socket,
     {
-        let is_member = match self.undecided() {
+        let is_member = match self.undecided(client.remote) {
             Some(undecided) => self.serve_member(stream, client, undecided).await,
             None => false,
         };

@@ -204,9 +204,7 @@ async fn detect_tls_and_serve(
     let remote_end = stream.remote_end();
     match tls {
         Some(tls) if ends.is_encrypted => {
-            if let Ok(encrypted) =
-                tls.accept_http(stream, remote.ip(), limits.request_timeout).await
-            {
+            if let Ok(encrypted) = tls.accept_http(stream, limits.request_timeout).await {
                 serve_connection(encrypted, ends, remote_end, source, limits).await;
             }
         }

@@ -19,6 +19,7 @@ use quire_errors::{Code, CommandError};
 use quire_failpoints::{FailPoints, TrafficDirection};
 use quire_privileges::PresentedCertificate;
 use quire_tasks::run_essential;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -111,6 +112,11 @@ impl PeerLinks {
     pub fn admits(&self, certificate: Option<&PresentedCertificate>) -> bool {
         !self.shared.identity.requires_certificates()
             || certificate.is_some_and(|certificate| certificate.is_member)
+    }
+
+    /// Returns whether another member has this IP address. Clients on the same host have it too.
+    pub fn is_member_address(&self, address: IpAddr) -> bool {
+        self.shared.registry.is_member_address(address)
     }
 
     pub fn attach(&self, member: Arc<dyn LocalMember>) {

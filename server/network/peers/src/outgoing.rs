@@ -118,11 +118,6 @@ async fn open(
     let call = HandshakeParams::new(Purpose::Link, Some(peer.node))?;
     let opened = shared.openings.register(call.nonce);
     handshake::initiate(&mut stream, us, call, timing).await?;
-    if let Some((tls, address)) = tls.zip(address)
-        && shared.registry.is_configured(peer.node)
-    {
-        tls.register_member(address.ip());
-    }
     *peer.last_address.lock() = address;
     *peer.failure.lock() = None;
     peer.mark_alive();

@@ -8,7 +8,7 @@ use crate::outbox::Outbox;
 use parking_lot::{Mutex, RwLock};
 use quire_consensus::Message;
 use std::collections::HashMap;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -126,6 +126,16 @@ impl Registry {
 
     pub(crate) fn is_configured(&self, node: u64) -> bool {
         self.entries.read().get(&node).is_some_and(|entry| !entry.peer.is_guest())
+    }
+
+    /// Returns whether a configured peer was last reached at this IP address.
+    pub(crate) fn is_member_address(&self, address: IpAddr) -> bool {
+        let is_at_address = |peer: &Peer| {
+            let last = *peer.last_address.lock();
+            last.is_some_and(|last| last.ip().to_canonical() == address.to_canonical())
+        };
+        let entries = self.entries.read();
+        entries.values().any(|entry| !entry.peer.is_guest() && is_at_address(&entry.peer))
     }
 
     /// Returns the configured peer with this node id, or else the one at this address, which may

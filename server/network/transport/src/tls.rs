@@ -6,7 +6,6 @@
 mod configs;
 mod detection;
 mod expiry;
-mod handshake_limiter;
 mod https_client;
 mod limited_socket;
 mod membership;
@@ -26,7 +25,6 @@ pub use stapling::keep_stapled;
 pub use stream::MaybeTlsStream;
 
 use configs::TlsConfigs;
-use handshake_limiter::HandshakeLanes;
 use limited_socket::LimitedSocket;
 use parking_lot::RwLock;
 use quire_compat::parameters::Parameters;
@@ -58,7 +56,6 @@ pub struct TlsContext {
     trusts_system: bool,
     mode: RwLock<TlsMode>,
     configs: RwLock<Arc<TlsConfigs>>,
-    lanes: HandshakeLanes,
     /// Connections accepted since startup, with TLS 1.2 and TLS 1.3.
     connections: [AtomicU64; 2],
     rotated: Notify,
@@ -75,7 +72,6 @@ pub struct AcceptedStream<S> {
 /// Why a client connection was not accepted.
 #[derive(Debug)]
 pub enum TlsAcceptError {
-    Disconnected,
     /// TLS is required, and the client sent plaintext.
     NotEncrypted,
     Failed(io::Error),
@@ -84,7 +80,6 @@ pub enum TlsAcceptError {
 impl std::fmt::Display for TlsAcceptError {
     fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            TlsAcceptError::Disconnected => out.write_str("the client disconnected"),
             TlsAcceptError::NotEncrypted => {
                 out.write_str("The server is configured to only allow SSL connections")
             }
@@ -120,7 +115,6 @@ impl TlsContext {
             trusts_system,
             mode: RwLock::new(settings.mode),
             configs: RwLock::new(Arc::new(configs)),
-            lanes: HandshakeLanes::default(),
             connections: Default::default(),
             rotated: Notify::new(),
         })))
@@ -134,31 +128,24 @@ impl TlsContext {
         *self.mode.read() == TlsMode::Require
     }
 
-    /// Records a member's IP address, so that its handshakes do not queue behind those of clients.
-    pub fn register_member(&self, address: IpAddr) {
-        self.lanes.register_member(address);
-    }
-
-    /// Detects whether the client uses TLS and, if so, performs the handshake. Unix socket clients
-    /// (`caller` is `None`) may use plaintext even if TLS is required.
+    /// Performs the handshake if the `first` bytes read from the socket show that the client uses TLS. Unix socket
+    /// clients (`caller` is `None`) may use plaintext even if TLS is required.
     pub async fn accept<S>(
         &self,
-        mut socket: S,
+        socket: S,
+        first: FirstBytes,
         caller: Option<IpAddr>,
     ) -> Result<AcceptedStream<S>, TlsAcceptError>
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        let first =
-            FirstBytes::read(&mut socket).await.map_err(|_| TlsAcceptError::Disconnected)?;
         if !first.is_tls {
             if self.requires_tls() && caller.is_some() {
                 return Err(TlsAcceptError::NotEncrypted);
             }
             return Ok(AcceptedStream { stream: MaybeTlsStream::Plain(socket), first, tls: None });
         }
-        let handshaken = self.lanes.limiter_for(caller).run(caller, self.handshake(socket, first));
-        match timeout(HANDSHAKE_MAX, handshaken).await {
+        match timeout(HANDSHAKE_MAX, self.handshake(socket, first)).await {
             Ok(handshaken) => handshaken.map_err(TlsAcceptError::Failed),
             Err(_) => Err(TlsAcceptError::Failed(io::ErrorKind::TimedOut.into())),
         }
@@ -208,7 +195,6 @@ impl TlsContext {
     pub async fn accept_http<S>(
         &self,
         socket: S,
-        caller: IpAddr,
         time_limit: Duration,
     ) -> io::Result<MaybeTlsStream<S>>
     where
@@ -216,7 +202,7 @@ impl TlsContext {
     {
         let acceptor = TlsAcceptor::from(self.configs().http.clone());
         let accepting = acceptor.accept(LimitedSocket::new(socket));
-        let handshaken = timeout(time_limit, self.lanes.http.run(Some(caller), accepting)).await;
+        let handshaken = timeout(time_limit, accepting).await;
         handshaken
             .map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?
             .map(MaybeTlsStream::established)

@@ -132,10 +132,11 @@ async fn accept(
 
 async fn serve(stream: TcpStream, links: Arc<PeerLinks>, tls: Option<Arc<TlsContext>>) {
     let caller = stream.peer_addr().ok().map(|remote| remote.ip());
-    let socket = SharedSocket::from(stream);
+    let mut socket = SharedSocket::from(stream);
+    let Ok(first) = FirstBytes::read(&mut socket).await else { return };
     let (mut stream, first) = match &tls {
-        None => (MaybeTlsStream::Plain(socket), FirstBytes::default()),
-        Some(tls) => match tls.accept(socket, caller).await {
+        None => (MaybeTlsStream::Plain(socket), first),
+        Some(tls) => match tls.accept(socket, first, caller).await {
             Ok(greeted) => (greeted.stream, greeted.first),
             Err(_) => return,
         },

@@ -10,7 +10,7 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 pub struct FirstBytes {
     bytes: [u8; TLS_PROBE_BYTES],
     length: usize,
-    pub(crate) is_tls: bool,
+    pub is_tls: bool,
 }
 
 impl FirstBytes {

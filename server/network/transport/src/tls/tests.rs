@@ -12,6 +12,15 @@ use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
 use tokio_rustls::TlsStream;
 
+async fn accept(
+    context: &TlsContext,
+    mut socket: DuplexStream,
+    caller: Option<IpAddr>,
+) -> Result<AcceptedStream<DuplexStream>, TlsAcceptError> {
+    let first = FirstBytes::read(&mut socket).await.map_err(TlsAcceptError::Failed)?;
+    context.accept(socket, first, caller).await
+}
+
 struct Files {
     directory: TempDir,
     settings: TlsSettings,
@@ -65,7 +74,7 @@ async fn connect_pair(
         Ok(stream)
     };
     let serving = async {
-        let mut accepted = server.accept(far, Some(CALLER)).await?;
+        let mut accepted = accept(server, far, Some(CALLER)).await?;
         // On a plaintext connection, TLS detection has already consumed the client's first two
         // bytes.
         if accepted.tls.is_some() {
@@ -152,7 +161,7 @@ async fn oversized_client_hello_is_rejected() {
     for _ in 0..3 {
         client.write_all(&record).await.unwrap();
     }
-    let Err(TlsAcceptError::Failed(why)) = server.accept(far, Some(CALLER)).await else {
+    let Err(TlsAcceptError::Failed(why)) = accept(&server, far, Some(CALLER)).await else {
         panic!("the oversized handshake was not rejected");
     };
     assert!(why.to_string().contains("exceeds 38912 bytes"), "{why}");
@@ -171,7 +180,7 @@ async fn large_message_may_arrive_with_the_end_of_the_handshake() {
         stream.flush().await.unwrap();
         stream
     };
-    let (_client, accepted) = tokio::join!(sending, context.accept(far, Some(CALLER)));
+    let (_client, accepted) = tokio::join!(sending, accept(&context, far, Some(CALLER)));
 
     let mut received = vec![0; sent.len()];
     accepted.unwrap().stream.read_exact(&mut received).await.unwrap();
@@ -320,7 +329,7 @@ async fn tls_mode_transitions_and_enforcement() {
         async move {
             let (mut near, far) = duplex(64);
             near.write_all(b"0123456789abcdef").await.unwrap();
-            context.accept(far, caller).await.map(|accepted| accepted.first.bytes().len())
+            accept(&context, far, caller).await.map(|accepted| accepted.first.bytes().len())
         }
     };
     assert!(matches!(plain(Some(CALLER)).await, Err(TlsAcceptError::NotEncrypted)));
