@@ -1,7 +1,7 @@
 //! Tests of how writers share the log.
 
 use crate::node::{SequencingNode, block_on, block_on_unless, block_on_wakeup, node, poll};
-use crate::statements::{Attempts, Statement, TestIdentities};
+use crate::statements::{Attempts, TestIdentities, TestStatement};
 use quire_bson::{DocBuf, Document, doc};
 use quire_documents::Namespace;
 use quire_engine::{EngineCall, EngineError, EngineFault};
@@ -94,7 +94,8 @@ fn short_write_overtakes_update_many_and_delete_many() {
     // The window usually holds about 5,000 rows. A busy machine can enlarge it to 17,000, and one entry can exceed it by as many.
     const QUEUED_ROWS_MAX: usize = 34_000;
 
-    for statement in [Statement::Update { multi: true }, Statement::Delete { multi: true }] {
+    for statement in [TestStatement::Update { multi: true }, TestStatement::Delete { multi: true }]
+    {
         let node = node();
         let deadline = CommitDeadline::unlimited();
         block_on(insert_many(&node, documents(1, ROWS, 100), &deadline)).unwrap();

@@ -48,23 +48,23 @@ type StatementOutput = (u64, Option<Document>);
 
 /// A statement that targets `{_id: 1, v: 1}` and has no effect if `v` differs.
 #[derive(Clone, Copy, Debug)]
-pub enum Statement {
+pub enum TestStatement {
     Update { multi: bool },
     Delete { multi: bool },
     FindAndModify,
     FindAndRemove,
 }
 
-const STATEMENTS: [Statement; 6] = [
-    Statement::Update { multi: false },
-    Statement::Update { multi: true },
-    Statement::Delete { multi: false },
-    Statement::Delete { multi: true },
-    Statement::FindAndModify,
-    Statement::FindAndRemove,
+const STATEMENTS: [TestStatement; 6] = [
+    TestStatement::Update { multi: false },
+    TestStatement::Update { multi: true },
+    TestStatement::Delete { multi: false },
+    TestStatement::Delete { multi: true },
+    TestStatement::FindAndModify,
+    TestStatement::FindAndRemove,
 ];
 
-impl Statement {
+impl TestStatement {
     pub async fn run(
         self,
         node: &SequencingNode,
@@ -104,17 +104,17 @@ impl Statement {
             })
         };
         let output = match self {
-            Statement::Update { multi } => {
+            TestStatement::Update { multi } => {
                 (update(&writer, &changing(selection, multi)?).await?.matched, None)
             }
-            Statement::Delete { multi } => {
+            TestStatement::Delete { multi } => {
                 (delete(&writer, &DeleteStatement { selection, multi }).await?, None)
             }
-            Statement::FindAndModify => {
+            TestStatement::FindAndModify => {
                 let found = find_and_modify(&writer, &changing(selection, false)?).await?;
                 (0, found.before.map(|before| before.as_raw().to_document()))
             }
-            Statement::FindAndRemove => {
+            TestStatement::FindAndRemove => {
                 let found = find_and_remove(&writer, &selection).await?;
                 (0, found.before.map(|before| before.as_raw().to_document()))
             }
@@ -240,7 +240,7 @@ fn lost_row_restored_by_replication_is_writable() {
     };
     node.documents.apply(&[entry]).unwrap();
     for multi in [false, true] {
-        let output = Statement::Update { multi }.run(&node, doc.clone(), None);
+        let output = TestStatement::Update { multi }.run(&node, doc.clone(), None);
         assert_eq!(block_on(output).unwrap().0, 1);
     }
 }
