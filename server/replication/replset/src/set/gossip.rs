@@ -213,7 +213,7 @@ impl ReplicaSet {
         self.progressed.notify();
     }
 
-    /// Tells the sequencer whether another current member uses object storage.
+    /// Reports to the sequencer whether another current member uses object storage.
     fn publish_object_storage_use(&self, inner: &mut super::Inner) {
         let members = inner.other_nodes(self.startup.node);
         let listed = &mut inner.peers_with_object_storage;
