@@ -233,6 +233,7 @@ async fn run(
         links: replication.as_ref().map(|replication| replication.links.clone()),
         script_threads: Arc::new(ScriptThreads::default()),
         tls: tls.clone(),
+        pending_handshakes: Arc::default(),
     };
     let acceptors = listeners.accept(&acceptor);
     if let Some(console) = &console {

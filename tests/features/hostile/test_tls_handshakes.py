@@ -6,6 +6,7 @@ A delay is measured in the server's CPU time, which a busy machine does not infl
 import os
 import socket
 import ssl
+from collections import Counter
 from contextlib import ExitStack, suppress
 from pathlib import Path
 
@@ -14,9 +15,9 @@ from attacker import encode
 from observers import LIMIT
 from test_admission import DELAY_MAX_CPU_SECONDS, connect, restrict_cpus, send_to_all, suspended
 from test_connection_buffers import tls_flags
-from test_mechanisms import spare_connections
 
 from harness.certificates import Certificates
+from harness.programs import reserve_port
 from harness.replica_set import ReplicaSet
 from harness.server import TEST_COMMANDS, Server
 from harness.waiting import eventually
@@ -32,13 +33,13 @@ RECORD_HEADER_BYTES = 5
 
 @pytest.fixture(scope="module")
 def certificates(tmp_path_factory: pytest.TempPathFactory) -> Certificates:
-    return Certificates(tmp_path_factory.mktemp("genuine"), curve="P-521")
+    return Certificates(tmp_path_factory.mktemp("genuine"), key_type="P-521")
 
 
 @pytest.fixture(scope="module")
 def forged_chain(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """Each intermediate CA appears twice, so the server checks a signature for each of 16 paths to its own CA."""
-    forger = Certificates(tmp_path_factory.mktemp("forged"), curve="P-521")
+    forger = Certificates(tmp_path_factory.mktemp("forged"), key_type="P-521")
     intermediates = [forger.add_intermediate(name).with_suffix(".crt").read_text() for name in "abcd"]
     chain = forger.certify("forged")
     chain.write_text(chain.read_text() + "".join(intermediates * 2))
@@ -76,12 +77,9 @@ def open_connections(server: Server, sources: list[str], held: ExitStack) -> lis
 
 def queue_forged_handshakes(server: Server, chain: Path, addresses: list[str], held: ExitStack) -> None:
     hello, certificate = record_handshake(server, chain)
-    with server.client() as client:
-        assert spare_connections(client) > CONNECTIONS
-
     connections = open_connections(server, addresses * (CONNECTIONS // len(addresses)), held)
     send_to_all(connections, hello)
-    assert all(connection.recv(65536) for connection in connections)
+    assert all(connection.recv(65536) for connection in connections), "the limit on open files is too low"
     with suspended(server):
         send_to_all(connections, certificate)
 
@@ -126,12 +124,61 @@ def test_handshakes_get_cpu_time_beside_a_database_with_long_steps(certificates:
         server.kill()
 
 
-def test_closed_connections_leave_the_queue_of_handshakes(certificates: Certificates, forged_chain: Path) -> None:
-    with Server(*LIMIT, *tls_flags(certificates)) as server, server.client() as client:
+@pytest.mark.parametrize("version", ["4.0", "8.0"])
+def test_closed_connections_leave_the_queue_of_handshakes(certificates: Certificates, forged_chain: Path, version: str) -> None:
+    with Server(*LIMIT, "--emulateVersion", version, *tls_flags(certificates)) as server:
         with ExitStack() as held:
             restrict_cpus(server, 1)
             queue_forged_handshakes(server, forged_chain, [OTHER_ADDRESS], held)
 
         before = server.cpu_seconds()
-        eventually(lambda: client.admin.command("serverStatus")["connections"]["current"] < 20, "the connections to close")
+        eventually(lambda: len(os.listdir(f"/proc/{server.pid}/fd")) < CONNECTIONS / 10, "the connections to close")
         assert server.cpu_seconds() - before < 2 * DELAY_MAX_CPU_SECONDS
+
+
+def test_new_client_displaces_an_unfinished_handshake_at_the_limit(certificates: Certificates, forged_chain: Path) -> None:
+    limit = 20
+    context = ssl.create_default_context(cafile=certificates.authority)
+    with Server("--maxConns", str(limit), *tls_flags(certificates)) as server, ExitStack() as held:
+        hello, _ = record_handshake(server, forged_chain)
+
+        def starts_handshake() -> bool:
+            with suppress(ConnectionError):
+                (connection,) = open_connections(server, [OTHER_ADDRESS], held)
+                connection.sendall(hello)
+                return bool(connection.recv(1))
+            return False
+
+        for _ in range(limit):
+            eventually(starts_handshake, "a free connection")
+        assert not starts_handshake()
+
+        with context.wrap_socket(socket.create_connection(("127.0.0.1", server.port), 60), server_hostname="localhost") as connection:
+            connection.sendall(encode({"ping": 1}))
+            assert connection.recv(1)
+
+
+@pytest.mark.parametrize("is_http", [False, True])
+def test_handshakes_leave_the_request_threads_idle(tmp_path: Path, forged_chain: Path, is_http: bool) -> None:
+    """A single thread serves the HTTP port, including its health checks."""
+    http_port = reserve_port()
+    with Server("--httpPort", str(http_port), *tls_flags(Certificates(tmp_path, key_type="rsa:4096"))) as server:
+        hello, _ = record_handshake(server, forged_chain)
+        before = cpu_ticks_by_thread_name(server)
+        for _ in range(400):
+            with socket.create_connection(("127.0.0.1", http_port if is_http else server.port), 60) as connection:
+                connection.sendall(hello)
+                assert connection.recv(1)
+
+        used = cpu_ticks_by_thread_name(server) - before
+        assert used["tls"] > used.total() / 2, used
+
+
+def cpu_ticks_by_thread_name(server: Server) -> Counter[str]:
+    ticks = Counter()
+    for thread in Path(f"/proc/{server.pid}/task").iterdir():
+        with suppress(FileNotFoundError, ProcessLookupError):
+            name, _, fields = (thread / "stat").read_text().partition("(")[2].rpartition(")")
+            user, system = fields.split()[11:13]
+            ticks[name] += int(user) + int(system)
+    return ticks

@@ -10,8 +10,8 @@ use quire_memory::{FairQuota, MemoryAccount, QuotaClaim, Tenant};
 use quire_privileges::{LoginState, PresentedCertificate, RoleName};
 use std::fmt;
 use std::net::SocketAddr;
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 /// How often a connection checks for a disconnect while it does not read its socket.
@@ -51,7 +51,7 @@ pub struct Client {
     closed: AtomicBool,
     last_tenant: Mutex<Tenant>,
     user_tenant: Mutex<Option<Tenant>>,
-    remote_end: OnceLock<Box<dyn RemoteEnd>>,
+    remote_end: OnceLock<Arc<dyn RemoteEnd>>,
     /// Set once the client has left, if its connection may continue.
     lingering: Mutex<Option<QuotaClaim>>,
     /// TLS handshake details; unset for unencrypted connections.
@@ -141,7 +141,7 @@ impl Client {
     }
 
     /// Installs the disconnect check used by long-running commands.
-    pub fn watch_remote_end(&self, end: Box<dyn RemoteEnd>) {
+    pub fn watch_remote_end(&self, end: Arc<dyn RemoteEnd>) {
         let _ = self.remote_end.set(end);
     }
 
@@ -173,10 +173,6 @@ impl Client {
 
     /// Asks for the connection to continue without its client. Returns whether the tenant's quota allows that.
     pub fn try_linger(&self) -> bool {
-        // The client has sent no request yet.
-        if self.last_tenant().is_tls_handshake() {
-            return false;
-        }
         let Some(quota) = &self.lingering_quota else { return true };
 
         let mut claim = self.lingering.lock();

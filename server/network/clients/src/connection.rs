@@ -84,6 +84,8 @@ pub(crate) enum CloseReason {
     HungUp,
     /// The client stopped reading its reply while memory was short.
     ReadStalled,
+    /// A new connection took the place of this one during its TLS handshake.
+    Displaced,
     /// An unauthenticated client was idle for too long.
     IdleTimeout,
     Failed(io::Error),

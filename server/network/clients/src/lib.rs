@@ -6,6 +6,7 @@
 mod connection;
 mod intake;
 pub mod listener;
+pub mod pending_handshakes;
 pub mod registry;
 mod reply_pace;
 pub mod script_threads;

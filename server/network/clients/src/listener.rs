@@ -5,6 +5,7 @@
 //! conflict changes nothing on disk.
 
 use crate::connection::{CloseReason, MEMBER_DETECTION_TIMEOUT, ServedConnection};
+use crate::pending_handshakes::PendingHandshakes;
 use crate::registry::ConnectionRegistry;
 use crate::script_threads::ScriptThreads;
 use crate::traffic::Traffic;
@@ -23,9 +24,10 @@ use quire_security::access_control::{may_log_connection, pre_auth_limits};
 use quire_server_state::Server;
 use quire_tasks::cpu_stalls::{self, Activity};
 use quire_tasks::run_essential;
-use quire_threads::worker_admission::WORKERS;
 use quire_transport::socket::{SharedSocket, Socket, SocketHalf};
-use quire_transport::tls::{AcceptedStream, FirstBytes, MaybeTlsStream, TlsContext};
+use quire_transport::tls::{
+    AcceptedStream, FirstBytes, HandshakeLane, HandshakePeer, MaybeTlsStream, TlsContext,
+};
 use std::fs::Permissions;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -70,6 +72,15 @@ pub struct Acceptor {
     pub links: Option<Arc<PeerLinks>>,
     pub script_threads: Arc<ScriptThreads>,
     pub tls: Option<Arc<TlsContext>>,
+    pub pending_handshakes: Arc<PendingHandshakes>,
+}
+
+/// A connection before its TLS handshake.
+struct NewConnection<S> {
+    stream: S,
+    remote_end: Arc<dyn RemoteEnd>,
+    /// Whether it occupies a place within the connection limit, which it could give to another connection.
+    is_within_limit: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -270,7 +281,7 @@ impl Acceptor {
         stream: S,
         remote: SocketAddr,
         reached: SocketAddr,
-        remote_end: Box<dyn RemoteEnd>,
+        remote_end: Arc<dyn RemoteEnd>,
     ) {
         let acceptor = Acceptor { links: None, tls: None, ..self.clone() };
         let ends = TcpEnds { remote, reached: Some(reached), is_tunnelled: true };
@@ -281,15 +292,20 @@ impl Acceptor {
         &self,
         stream: S,
         ends: Option<TcpEnds>,
-        remote_end: Box<dyn RemoteEnd>,
+        remote_end: Arc<dyn RemoteEnd>,
     ) {
         let remote = ends.map(|ends| ends.remote);
         let traffic = self.traffic.clone();
         let current = traffic.current.fetch_add(1, Ordering::Relaxed) + 1;
         let open = OpenConnection { traffic: traffic.clone() };
-        if current > self.connections_max && !self.may_exceed(current, remote) {
-            return self.start_over_limit(stream, remote, open, current - 1);
+        let is_exempt = current > self.connections_max && self.may_exceed(current, remote);
+        let is_within_limit =
+            current <= self.connections_max || (!is_exempt && self.displace_handshake(remote));
+        let new = NewConnection { stream, remote_end: remote_end.clone(), is_within_limit };
+        if !is_within_limit && !is_exempt {
+            return self.start_over_limit(new, remote, open, current - 1);
         }
+
         let id = traffic.created.fetch_add(1, Ordering::Relaxed) + 1;
         let mut client = Client::new(i64::try_from(id).unwrap_or(i64::MAX), remote);
         client.is_tunnelled = ends.is_some_and(|ends| ends.is_tunnelled);
@@ -311,7 +327,7 @@ impl Acceptor {
         }
         let acceptor = self.clone();
         tokio::spawn(for_client(&client.clone(), async move {
-            acceptor.serve(stream, client).await;
+            acceptor.serve(new, client).await;
             drop(open);
         }));
     }
@@ -324,10 +340,15 @@ impl Acceptor {
         }
     }
 
+    /// Tries to make room for a connection from `remote`, by closing one in its TLS handshake.
+    fn displace_handshake(&self, remote: Option<SocketAddr>) -> bool {
+        remote.is_some_and(|remote| self.pending_handshakes.displace_for(remote.ip()))
+    }
+
     /// Handles a connection over the limit: rejects it unless it is from another member.
     fn start_over_limit<S>(
         &self,
-        stream: S,
+        new: NewConnection<S>,
         remote: Option<SocketAddr>,
         open: OpenConnection,
         count: u64,
@@ -351,7 +372,7 @@ impl Acceptor {
         let Some(undecided) = self.undecided(remote) else { return reject() };
         let (acceptor, client) = (self.clone(), Arc::new(Client::new(0, remote)));
         tokio::spawn(async move {
-            if !acceptor.serve_member(stream, &client, undecided).await {
+            if !acceptor.serve_member(new, &client, undecided).await {
                 reject();
             }
             drop(open);
@@ -380,7 +401,7 @@ impl Acceptor {
     /// Detects TLS, performs the handshake if needed, and returns the connection.
     async fn handshake<S: Socket>(
         &self,
-        stream: S,
+        new: NewConnection<S>,
         client: &Arc<Client>,
     ) -> Result<ServedConnection<MaybeTlsStream<S>>, CloseReason> {
         // A tunnel is never a member, and its frames can cost much before the first request arrives.
@@ -389,10 +410,10 @@ impl Acceptor {
         client.note_tenant(tenant);
 
         let Some(tls) = &self.tls else {
-            return Ok(self.connection(MaybeTlsStream::Plain(stream), client.clone()));
+            return Ok(self.connection(MaybeTlsStream::Plain(new.stream), client.clone()));
         };
         // The handshake future is boxed to keep every connection's task small.
-        let handshaking = Box::pin(self.accept_tls(tls, stream, client));
+        let handshaking = Box::pin(self.accept_tls(tls, new, client));
         let greeted = match pre_auth_limits(self.server.security(), client, false) {
             None => handshaking.await?,
             Some(bounds) => match tokio::time::timeout(bounds.idle_timeout, handshaking).await {
@@ -402,33 +423,35 @@ impl Acceptor {
         };
         if let Some(tls_info) = greeted.tls {
             client.note_tls(tls_info);
-            client.note_tenant(tenant);
         }
         let mut connection = self.connection(greeted.stream, client.clone());
         connection.begin_with(&greeted.first);
         Ok(connection)
     }
 
-    /// Detects TLS and performs the handshake, under admission control.
+    /// Detects TLS and performs the handshake, unless another connection displaces this one.
     async fn accept_tls<S: Socket>(
         &self,
         tls: &TlsContext,
-        mut stream: S,
+        new: NewConnection<S>,
         client: &Client,
     ) -> Result<AcceptedStream<S>, CloseReason> {
-        let accepting = pin!(async {
-            let first = FirstBytes::read(&mut stream).await.map_err(|_| CloseReason::PeerLeft)?;
-            if first.is_tls {
-                let is_member = self.is_member_address(client.remote);
-                let tenant = if is_member { Tenant::MEMBER_TLS } else { Tenant::CLIENT_TLS };
-                WORKERS.continue_for(client, || tenant).await;
+        let NewConnection { mut stream, remote_end, is_within_limit } = new;
+        let first = FirstBytes::read(&mut stream).await.map_err(|_| CloseReason::PeerLeft)?;
+
+        let address = client.remote.map(|remote| remote.ip());
+        let is_member = self.is_member_address(client.remote);
+        let lane = if is_member { HandshakeLane::Member } else { HandshakeLane::Client };
+        let accepting = tls.accept(stream, first, HandshakePeer { lane, address, remote_end });
+
+        let accepted = match address {
+            Some(address) if first.is_tls && is_within_limit => {
+                let finished = self.pending_handshakes.run(address, accepting).await;
+                finished.ok_or(CloseReason::Displaced)?
             }
-
-            let caller = client.remote.map(|remote| remote.ip());
-            tls.accept(stream, first, caller).await.map_err(CloseReason::NotEncrypted)
-        });
-
-        WORKERS.run(client, accepting).await?
+            _ => accepting.await,
+        };
+        accepted.map_err(CloseReason::NotEncrypted)
     }
 
     fn is_member_address(&self, remote: Option<SocketAddr>) -> bool {
@@ -436,18 +459,18 @@ impl Acceptor {
         known.is_some_and(|(links, remote)| links.is_member_address(remote.ip()))
     }
 
-    async fn admit<S: Socket>(&self, stream: S, client: &Arc<Client>) -> CloseReason {
+    async fn admit<S: Socket>(&self, new: NewConnection<S>, client: &Arc<Client>) -> CloseReason {
         match self.server.admit_connection(client.remote) {
-            ConnectionVerdict::Open => match self.handshake(stream, client).await {
+            ConnectionVerdict::Open => match self.handshake(new, client).await {
                 Ok(connection) => connection.serve().await,
                 Err(ended) => ended,
             },
             // The future of a queued connection is boxed to keep every connection's task small.
             ConnectionVerdict::Queued(queue_slot) => {
-                Box::pin(self.admit_queued(stream, client, queue_slot)).await
+                Box::pin(self.admit_queued(new, client, queue_slot)).await
             }
             ConnectionVerdict::Rejected => {
-                Box::pin(self.reject(stream, client)).await;
+                Box::pin(self.reject(new, client)).await;
                 CloseReason::PeerLeft
             }
         }
@@ -457,12 +480,12 @@ impl Acceptor {
     /// even during the handshake, so that silent clients cannot fill the queue.
     async fn admit_queued<S: Socket>(
         &self,
-        stream: S,
+        new: NewConnection<S>,
         client: &Arc<Client>,
         queue_slot: QueuedConnection,
     ) -> CloseReason {
         let begins = Instant::now() + queue_slot.after;
-        let mut handshaking = pin!(self.handshake(stream, client));
+        let mut handshaking = pin!(self.handshake(new, client));
         match timeout_at(begins, handshaking.as_mut()).await {
             Ok(Ok(connection)) => connection.serve_when_admitted(queue_slot, begins).await,
             Ok(Err(ended)) => ended,
@@ -479,21 +502,21 @@ impl Acceptor {
     /// Serves the connection and returns true if the peer is a replica set member.
     async fn serve_member<S: Socket>(
         &self,
-        stream: S,
+        new: NewConnection<S>,
         client: &Arc<Client>,
         undecided: Undecided,
     ) -> bool {
-        match tokio::time::timeout(MEMBER_DETECTION_TIMEOUT, self.handshake(stream, client)).await {
+        match tokio::time::timeout(MEMBER_DETECTION_TIMEOUT, self.handshake(new, client)).await {
             Ok(Ok(connection)) => connection.serve_member(undecided).await,
             _ => false,
         }
     }
 
-    async fn serve<S: Socket>(&self, stream: S, client: Arc<Client>) {
+    async fn serve<S: Socket>(&self, new: NewConnection<S>, client: Arc<Client>) {
         let mut listed = self.connections.register(&client);
         let ended = tokio::select! {
             biased;
-            ended = self.admit(stream, &client) => ended,
+            ended = self.admit(new, &client) => ended,
             () = listed.ended() => CloseReason::HungUp,
         };
         drop(listed);
@@ -510,6 +533,13 @@ impl Acceptor {
                 remote = client.remote_text(),
                 "Closing a connection because the server is low on memory and the client is not \
                  reading its reply"
+            ),
+            CloseReason::Displaced => tracing::info!(
+                target: "NETWORK",
+                id = 7_148_403,
+                remote = client.remote_text(),
+                "Closing a connection during its TLS handshake, because there are too many open \
+                 connections and its address has the most unfinished handshakes"
             ),
             CloseReason::IdleTimeout => tracing::debug!(
                 target: "NETWORK",
@@ -554,12 +584,12 @@ impl Acceptor {
 
     /// Closes a connection that exceeds the connection rate limit, unless it is from another
     /// member.
-    async fn reject<S>(&self, stream: S, client: &Arc<Client>)
+    async fn reject<S>(&self, new: NewConnection<S>, client: &Arc<Client>)
     where
         S: Socket,
     {
         let is_member = match self.undecided(client.remote) {
-            Some(undecided) => self.serve_member(stream, client, undecided).await,
+            Some(undecided) => self.serve_member(new, client, undecided).await,
             None => false,
         };
         if !is_member {

@@ -34,7 +34,7 @@ use crate::console::ConsoleAccess;
 use crate::health::HealthFault;
 use quire_execution::wait::BoxedFuture;
 use quire_transport::socket::SharedSocket;
-use quire_transport::tls::TlsContext;
+use quire_transport::tls::{HandshakeLane, HandshakePeer, TlsContext};
 use quire_transport::websocket::WebSocketTunnel;
 use respond::{check_access, is_protected_path, respond};
 
@@ -204,7 +204,12 @@ async fn detect_tls_and_serve(
     let remote_end = stream.remote_end();
     match tls {
         Some(tls) if ends.is_encrypted => {
-            if let Ok(encrypted) = tls.accept_http(stream, limits.request_timeout).await {
+            let peer = HandshakePeer {
+                lane: HandshakeLane::Http,
+                address: Some(remote.ip()),
+                remote_end: remote_end.clone(),
+            };
+            if let Ok(encrypted) = tls.accept_http(stream, peer, limits.request_timeout).await {
                 serve_connection(encrypted, ends, remote_end, source, limits).await;
             }
         }
@@ -225,7 +230,7 @@ fn is_local_client(remote: Option<SocketAddr>, reached: Option<SocketAddr>) -> b
 async fn serve_connection<S>(
     stream: S,
     ends: HttpEnds,
-    remote_end: Box<dyn RemoteEnd>,
+    remote_end: Arc<dyn RemoteEnd>,
     responder: Responder,
     limits: HttpLimits,
 ) where

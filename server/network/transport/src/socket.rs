@@ -95,8 +95,8 @@ impl<R: SocketHalf, W> AsFd for SharedSocket<R, W> {
 impl<R, W: SocketHalf> SharedSocket<R, W> {
     /// Returns a handle for checking whether the client has disconnected. It does not keep the
     /// socket open.
-    pub fn remote_end(&self) -> Box<dyn RemoteEnd> {
-        Box::new(Watched(Arc::downgrade(&self.writer)))
+    pub fn remote_end(&self) -> Arc<dyn RemoteEnd> {
+        Arc::new(Watched(Arc::downgrade(&self.writer)))
     }
 }
 

@@ -6,6 +6,7 @@
 mod configs;
 mod detection;
 mod expiry;
+mod handshake_pool;
 mod https_client;
 mod limited_socket;
 mod membership;
@@ -20,15 +21,17 @@ mod verifiers;
 
 pub use detection::FirstBytes;
 pub use expiry::watch_expiry;
+pub use handshake_pool::{HandshakeLane, HandshakePeer, address_queue};
 pub(crate) use https_client::https_connector;
 pub use stapling::keep_stapled;
 pub use stream::MaybeTlsStream;
 
 use configs::TlsConfigs;
+use handshake_pool::HandshakePool;
 use limited_socket::LimitedSocket;
 use parking_lot::RwLock;
 use quire_compat::parameters::Parameters;
-use quire_config::exit::BAD_OPTIONS;
+use quire_config::exit::{BAD_OPTIONS, UNCAUGHT};
 use quire_config::{ClusterAuth, TlsMode, TlsProtocol, TlsSettings};
 use quire_process::exit::FatalError;
 use quire_request::tls::{ClientTls, TlsHost, TlsStatus};
@@ -37,7 +40,6 @@ use rustls::ProtocolVersion;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::Acceptor;
 use std::io;
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -56,6 +58,7 @@ pub struct TlsContext {
     trusts_system: bool,
     mode: RwLock<TlsMode>,
     configs: RwLock<Arc<TlsConfigs>>,
+    pool: HandshakePool,
     /// Connections accepted since startup, with TLS 1.2 and TLS 1.3.
     connections: [AtomicU64; 2],
     rotated: Notify,
@@ -108,6 +111,13 @@ impl TlsContext {
         let opened = check_authorities(settings, trusts_system)
             .and_then(|()| TlsConfigs::read(settings, trusts_system, cluster_auth));
         let configs = opened.map_err(|why| FatalError::new(BAD_OPTIONS, why))?;
+        let pool = HandshakePool::start().map_err(|error| {
+            FatalError::new(
+                UNCAUGHT,
+                format!("cannot start the threads for TLS handshakes: {error}"),
+            )
+        })?;
+
         parameters.set_initial_tls_mode(settings.mode.name());
         Ok(Some(Arc::new(TlsContext {
             settings: settings.clone(),
@@ -115,6 +125,7 @@ impl TlsContext {
             trusts_system,
             mode: RwLock::new(settings.mode),
             configs: RwLock::new(Arc::new(configs)),
+            pool,
             connections: Default::default(),
             rotated: Notify::new(),
         })))
@@ -129,46 +140,53 @@ impl TlsContext {
     }
 
     /// Performs the handshake if the `first` bytes read from the socket show that the client uses TLS. Unix socket
-    /// clients (`caller` is `None`) may use plaintext even if TLS is required.
+    /// clients may use plaintext even if TLS is required.
     pub async fn accept<S>(
         &self,
         socket: S,
         first: FirstBytes,
-        caller: Option<IpAddr>,
+        peer: HandshakePeer,
     ) -> Result<AcceptedStream<S>, TlsAcceptError>
     where
-        S: AsyncRead + AsyncWrite + Unpin,
+        S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
         if !first.is_tls {
-            if self.requires_tls() && caller.is_some() {
+            if self.requires_tls() && peer.address.is_some() {
                 return Err(TlsAcceptError::NotEncrypted);
             }
             return Ok(AcceptedStream { stream: MaybeTlsStream::Plain(socket), first, tls: None });
         }
-        match timeout(HANDSHAKE_MAX, self.handshake(socket, first)).await {
-            Ok(handshaken) => handshaken.map_err(TlsAcceptError::Failed),
-            Err(_) => Err(TlsAcceptError::Failed(io::ErrorKind::TimedOut.into())),
-        }
+        self.handshake(socket, first, peer).await.map_err(TlsAcceptError::Failed)
     }
 
-    async fn handshake<S>(&self, socket: S, first: FirstBytes) -> io::Result<AcceptedStream<S>>
+    async fn handshake<S>(
+        &self,
+        socket: S,
+        first: FirstBytes,
+        peer: HandshakePeer,
+    ) -> io::Result<AcceptedStream<S>>
     where
-        S: AsyncRead + AsyncWrite + Unpin,
+        S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
-        let mut acceptor = Acceptor::default();
-        acceptor.read_tls(&mut first.bytes())?;
-        let begun = LazyConfigAcceptor::new(acceptor, LimitedSocket::new(socket)).await?;
-        let server_name = begun.client_hello().server_name().map(str::to_owned);
         let configs = self.configs();
-        let stream = begun.into_stream(configs.server.clone()).await?;
-        let (_, session) = stream.get_ref();
-        let certificate =
-            session.peer_certificates().and_then(|chain| configs.client_identity(chain));
-        self.count(session.protocol_version());
+        let accepting = async move {
+            let mut acceptor = Acceptor::default();
+            acceptor.read_tls(&mut first.bytes())?;
+            let begun = LazyConfigAcceptor::new(acceptor, LimitedSocket::new(socket)).await?;
+            let server_name = begun.client_hello().server_name().map(str::to_owned);
+
+            let stream = begun.into_stream(configs.server.clone()).await?;
+            let chain = stream.get_ref().1.peer_certificates();
+            let certificate = chain.and_then(|chain| configs.client_identity(chain));
+            Ok((stream, ClientTls { server_name, certificate }))
+        };
+
+        let (stream, client) = timeout(HANDSHAKE_MAX, self.pool.run(peer, accepting)).await??;
+        self.count(stream.get_ref().1.protocol_version());
         Ok(AcceptedStream {
             stream: MaybeTlsStream::established(stream),
             first: FirstBytes::default(),
-            tls: Some(ClientTls { server_name, certificate }),
+            tls: Some(client),
         })
     }
 
@@ -195,17 +213,16 @@ impl TlsContext {
     pub async fn accept_http<S>(
         &self,
         socket: S,
+        peer: HandshakePeer,
         time_limit: Duration,
     ) -> io::Result<MaybeTlsStream<S>>
     where
-        S: AsyncRead + AsyncWrite + Unpin,
+        S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
         let acceptor = TlsAcceptor::from(self.configs().http.clone());
         let accepting = acceptor.accept(LimitedSocket::new(socket));
-        let handshaken = timeout(time_limit, accepting).await;
-        handshaken
-            .map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?
-            .map(MaybeTlsStream::established)
+        let stream = timeout(time_limit, self.pool.run(peer, accepting)).await??;
+        Ok(MaybeTlsStream::established(stream))
     }
 
     pub fn is_required_for_http(&self) -> bool {

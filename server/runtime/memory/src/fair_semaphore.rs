@@ -183,6 +183,10 @@ impl FairSemaphore {
         self.0.lock().tenants.get(&tenant).map_or(0, |queue| queue.held)
     }
 
+    pub fn waiting_count(&self) -> usize {
+        self.0.lock().tenants.values().map(|queue| queue.waiting.len()).sum()
+    }
+
     pub fn has_waiters(&self) -> bool {
         self.0.lock().has_waiters()
     }

@@ -9,7 +9,7 @@ thread_local! {
 }
 
 /// The predefined tenants have the numbers below this one. All others are hashes.
-const PREDEFINED_COUNT: usize = 7;
+const PREDEFINED_COUNT: usize = 5;
 
 /// A database, or a client that acts for none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -32,12 +32,6 @@ impl Tenant {
     /// The queue of the operations that the memory limit has cancelled. Their CPU time is charged to their own
     /// tenants, so this one stays behind in virtual time, and is served first.
     pub const CANCELLED: Tenant = Tenant(4);
-
-    /// Connections during their TLS handshake, which can cost as much as hundreds of small requests.
-    pub const CLIENT_TLS: Tenant = Tenant(5);
-
-    /// The same for connections from a member's address, so that members can reconnect during a flood of handshakes.
-    pub const MEMBER_TLS: Tenant = Tenant(6);
 
     pub fn of_database(name: &str) -> Tenant {
         Tenant(BuildHasherDefault::<DefaultHasher>::new().hash_one(name))
@@ -62,11 +56,6 @@ impl Tenant {
 
     pub fn is_anonymous(self) -> bool {
         matches!(self, Tenant::ANONYMOUS | Tenant::ANONYMOUS_EXPENSIVE | Tenant::CONNECTING)
-            || self.is_tls_handshake()
-    }
-
-    pub fn is_tls_handshake(self) -> bool {
-        matches!(self, Tenant::CLIENT_TLS | Tenant::MEMBER_TLS)
     }
 
     /// Returns the tenant's position in a hash table of this size. No database shares that of a predefined tenant.

@@ -20,8 +20,7 @@ const CREDIT_MICROS: u64 = 5000;
 const TURN_MICROS: u64 = 20;
 
 /// The tenants that serve ordinary handshakes, which include the drivers' monitoring.
-const HANDSHAKE_TENANTS: [Tenant; 4] =
-    [Tenant::CONNECTING, Tenant::ANONYMOUS, Tenant::CLIENT_TLS, Tenant::MEMBER_TLS];
+const HANDSHAKE_TENANTS: [Tenant; 2] = [Tenant::CONNECTING, Tenant::ANONYMOUS];
 
 /// Beyond an equal share, each of them may use one part of CPU time for this many parts that the other tenants use.
 const HANDSHAKE_DIVISOR: u64 = 4;

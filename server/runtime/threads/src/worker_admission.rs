@@ -351,10 +351,8 @@ impl WorkerAdmission {
         attribute_step(client.last_tenant());
         self.charge_step();
 
-        // An ordinary TLS handshake can take as long, depending on the server's key.
         let is_expensive = STEP.take().is_some_and(|step| step.charged >= EXPENSIVE_ANONYMOUS_STEP);
-        let last_tenant = client.last_tenant();
-        if is_expensive && last_tenant.is_anonymous() && !last_tenant.is_tls_handshake() {
+        if is_expensive && client.last_tenant().is_anonymous() {
             client.note_tenant(Tenant::ANONYMOUS_EXPENSIVE);
         }
     }
@@ -618,11 +616,7 @@ mod tests {
     #[test]
     fn expensive_step_separates_only_an_anonymous_client() {
         let admission = WorkerAdmission::new(1);
-        for (before, after) in [
-            (Tenant::CONNECTING, Tenant::ANONYMOUS_EXPENSIVE),
-            (Tenant::MEMBER_TLS, Tenant::MEMBER_TLS),
-            (OTHER, OTHER),
-        ] {
+        for (before, after) in [(Tenant::CONNECTING, Tenant::ANONYMOUS_EXPENSIVE), (OTHER, OTHER)] {
             let client = Client::new(1, None);
             client.note_tenant(before);
             admission.measure(&client, Uncongested, || compute(2 * EXPENSIVE_ANONYMOUS_STEP));

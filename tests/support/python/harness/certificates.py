@@ -8,9 +8,10 @@ from pathlib import Path
 class Certificates:
     """A CA with a server and a client certificate. Each .pem file holds a certificate and its key."""
 
-    def __init__(self, directory: Path, curve: str = "P-256") -> None:
+    def __init__(self, directory: Path, key_type: str = "P-256") -> None:
+        """`key_type` is an elliptic curve, or has the form `rsa:4096`."""
         self.directory = directory
-        self.curve = curve
+        self.key_type = key_type
         self.authority = directory / "authority.pem"
         self._make("authority", "-x509", "-addext", "keyUsage=critical,keyCertSign,cRLSign")
         self.server = self.certify("server", "subjectAltName=DNS:localhost,IP:127.0.0.1")
@@ -34,7 +35,8 @@ class Certificates:
 
     def _make(self, name: str, *words: str) -> Path:
         key, certificate = self.directory / f"{name}.key", self.directory / f"{name}.crt"
-        kind = ("-newkey", "ec", "-pkeyopt", f"ec_paramgen_curve:{self.curve}", "-noenc")
+        algorithm = (self.key_type,) if self.key_type.startswith("rsa:") else ("ec", "-pkeyopt", f"ec_paramgen_curve:{self.key_type}")
+        kind = ("-newkey", *algorithm, "-noenc")
         files = ("-keyout", str(key), "-out", str(certificate))
         subject = ("-subj", f"/O=Quire/CN={name}", "-days", "3650")
         command = ["openssl", "req", *words, *kind, *files, *subject]

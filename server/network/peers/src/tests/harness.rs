@@ -8,7 +8,7 @@ use quire_consensus::{Message, Transport};
 use quire_failpoints::FailPoints;
 use quire_protocol::{DecodeLimits, FrameBuffer, MESSAGE_BYTES_MAX, decode};
 use quire_transport::socket::SharedSocket;
-use quire_transport::tls::{FirstBytes, MaybeTlsStream, TlsContext};
+use quire_transport::tls::{FirstBytes, HandshakeLane, HandshakePeer, MaybeTlsStream, TlsContext};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::io::AsyncReadExt;
@@ -133,10 +133,12 @@ async fn accept(
 async fn serve(stream: TcpStream, links: Arc<PeerLinks>, tls: Option<Arc<TlsContext>>) {
     let caller = stream.peer_addr().ok().map(|remote| remote.ip());
     let mut socket = SharedSocket::from(stream);
+    let remote_end = socket.remote_end();
+    let peer = HandshakePeer { lane: HandshakeLane::Member, address: caller, remote_end };
     let Ok(first) = FirstBytes::read(&mut socket).await else { return };
     let (mut stream, first) = match &tls {
         None => (MaybeTlsStream::Plain(socket), first),
-        Some(tls) => match tls.accept(socket, first, caller).await {
+        Some(tls) => match tls.accept(socket, first, peer).await {
             Ok(greeted) => (greeted.stream, greeted.first),
             Err(_) => return,
         },

@@ -1,4 +1,7 @@
-use super::{AcceptedStream, FirstBytes, MaybeTlsStream, TlsAcceptError, TlsContext};
+use super::handshake_pool::tests::peer;
+use super::{
+    AcceptedStream, FirstBytes, HandshakeLane, MaybeTlsStream, TlsAcceptError, TlsContext,
+};
 use quire_compat::parameters::Parameters;
 use quire_config::{ClusterAuth, TlsMode, TlsSettings};
 use quire_harness::tls_settings;
@@ -18,7 +21,7 @@ async fn accept(
     caller: Option<IpAddr>,
 ) -> Result<AcceptedStream<DuplexStream>, TlsAcceptError> {
     let first = FirstBytes::read(&mut socket).await.map_err(TlsAcceptError::Failed)?;
-    context.accept(socket, first, caller).await
+    context.accept(socket, first, peer(HandshakeLane::Client, caller)).await
 }
 
 struct Files {
