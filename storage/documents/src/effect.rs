@@ -275,6 +275,9 @@ pub enum Effect {
     },
     /// Finalises an upgrade. Its own entry already has the new version.
     RaiseFormat(crate::FormatVersion),
+    /// Obliges this and all later leaders to log [`RowLogging::SelfContained`] rows and [`Effect::LayerContents`], so
+    /// that members may evict data to object storage. It cannot be revoked.
+    RequireSelfContainedEntries,
     /// A no-op, used to obtain a log position to wait for or to record a note in the oplog.
     Noop {
         note: DocBuf,
@@ -310,6 +313,7 @@ impl Effect {
             | Effect::PriorVersion(_)
             | Effect::LayerContents(_)
             | Effect::RaiseFormat(_)
+            | Effect::RequireSelfContainedEntries
             | Effect::Noop { .. } => None,
         }
     }
@@ -407,6 +411,7 @@ impl Effect {
             | Effect::PriorVersion(_)
             | Effect::LayerContents(_)
             | Effect::RaiseFormat(_)
+            | Effect::RequireSelfContainedEntries
             | Effect::Noop { .. } => false,
         }
     }

@@ -74,6 +74,13 @@ const BLOCKING_BYTES_MAX: usize = 1 << 20;
 /// The key spaces that applying a log entry depends on. They must stay on the local disk.
 pub const RESIDENT_SPACES: &[Space] = &[space(KeySpace::Meta), space(KeySpace::Sessions)];
 
+/// Returns whether the data outside [`RESIDENT_SPACES`] may be evicted, because no entry that `engine` has yet to apply
+/// needs it. That includes the entries that would be applied again after a crash.
+pub fn allows_eviction(engine: &dyn Engine) -> Result<bool, EngineError> {
+    let key = Key::SelfContainedEntries.encode();
+    Ok(engine.get_durable(space(KeySpace::Meta), &key)?.is_some())
+}
+
 /// The keys that are range-deleted when a collection or index is dropped.
 pub const KEYS_BY_ID: &[KeysById] = &[
     KeysById { space: space(KeySpace::Rows), prefix: &[] },
@@ -325,10 +332,14 @@ impl Documents {
         self.engine.limit_caches(bytes);
     }
 
-    /// Returns whether rows may be evicted to object storage. The leader must then log
-    /// [`crate::RowLogging::SelfContained`] rows, and [`Documents::layer_contents`].
+    /// Returns whether this member was started with object storage.
     pub fn uses_object_storage(&self) -> bool {
         self.uses_object_storage
+    }
+
+    /// Returns whether [`crate::Effect::RequireSelfContainedEntries`] has been applied.
+    pub fn requires_self_contained_entries(&self) -> bool {
+        self.store_state.read().requires_self_contained_entries
     }
 
     pub fn compaction_backlog(&self) -> Option<CompactionBacklog> {
@@ -563,6 +574,7 @@ impl Documents {
         let unmerged_layers = self.block_reader(self.live_keys(), &visible);
         let mut step = Step::new(logical.as_ref(), Arc::clone(catalog), counts, bytes)
             .committed()
+            .with_self_contained_entries(after.requires_self_contained_entries)
             .with_session_cache(&self.recent_sessions);
         let (mut written, mut is_isolated) = (0, false);
         for (entry, content) in entries.iter().zip(payloads) {
@@ -577,7 +589,13 @@ impl Documents {
             }
             is_isolated = content.changes_snapshots();
             if is_isolated {
-                step.isolate(LayerSource::of(content, &*unmerged_layers));
+                let layers = LayerSource::of(content, &*unmerged_layers);
+                debug_assert!(
+                    matches!(layers, LayerSource::Logged(_))
+                        || !step.requires_self_contained_entries(),
+                    "the entry lacks the contents of its layers: it could wait for object storage"
+                );
+                step.isolate(layers);
             }
             after.advance_to(entry, mode);
             if let Some(raised) = FormatVersion::of_entry(entry).filter(|it| *it > after.format) {
@@ -591,6 +609,7 @@ impl Documents {
             })?;
             written += 1;
         }
+        after.requires_self_contained_entries = step.requires_self_contained_entries();
         if after.configuration != known {
             step.set_configuration(after.configuration.clone());
         }

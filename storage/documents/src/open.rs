@@ -62,6 +62,8 @@ pub(crate) struct StoreState {
     /// True if this member skipped the writes in some log entries, as an arbiter does, so that its
     /// data is incomplete.
     pub(crate) no_data: bool,
+    /// True once [`crate::Effect::RequireSelfContainedEntries`] has been applied.
+    pub(crate) requires_self_contained_entries: bool,
     /// The payload of the last configuration entry.
     pub(crate) configuration: Option<Arc<[u8]>>,
     /// The log entries stored so far for a large transaction that spans several entries and has not
@@ -102,6 +104,8 @@ impl StoreMetadata {
         };
         let configuration = reader.get(space(KeySpace::Meta), &Key::Configuration.encode())?;
         let no_data = reader.get(space(KeySpace::Meta), &Key::NoData.encode())?.is_some();
+        let requires_self_contained_entries =
+            reader.get(space(KeySpace::Meta), &Key::SelfContainedEntries.encode())?.is_some();
         let catalog = load_catalog(reader)?;
         Ok(StoreMetadata {
             deferred_layers: deferred::find_layers(reader, catalog.column_block_layers())?,
@@ -112,6 +116,7 @@ impl StoreMetadata {
                 applied: read_applied(reader)?,
                 completeness,
                 no_data,
+                requires_self_contained_entries,
                 configuration: configuration.map(Arc::from),
                 staged: StagedEntries::load(reader)?,
             },

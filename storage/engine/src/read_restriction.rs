@@ -28,8 +28,8 @@ pub fn forbid_remote_reads<T>(resident: &'static [Space], work: impl FnOnce() ->
     work()
 }
 
-/// Exempts `read` from [`forbid_remote_reads`]. The caller must explain why a replica set that uses
-/// object storage does not reach it.
+/// Exempts `read` from [`forbid_remote_reads`]. The caller must explain why the data cannot have
+/// been evicted.
 pub fn allow_remote_reads<T>(read: impl FnOnce() -> T) -> T {
     let _outer = OuterRestriction(RESIDENT_SPACES.take());
     read()

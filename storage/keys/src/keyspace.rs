@@ -13,7 +13,9 @@
 //! | 0 meta | `05` | empty; present only if log entries were skipped, so that data is missing |
 //! | 0 meta | `06` entry u64 | payload of a log entry staged until its transaction ends |
 //! | 0 meta | `07` name | a named snapshot and its collections |
+//! | 0 meta | `08` | the replicated format version; present once an upgrade is finalised |
 //! | 0 meta | `09` space u8, key | a time series change that is not yet merged into its column block |
+//! | 0 meta | `0a` | empty; present once all later log entries must be self-contained |
 //! | 0 meta | `10` collection u32 | catalog record of the collection |
 //! | 0 meta | `11` collection u32 | document and byte counts of the collection |
 //! | 1 rows | collection u32, row key | row |
@@ -82,6 +84,7 @@ const STAGED_ENTRY: u8 = 0x06;
 const NAMED_SNAPSHOT: u8 = 0x07;
 const FINALISED_FORMAT: u8 = 0x08;
 const DEFERRED_CHANGE: u8 = 0x09;
+const SELF_CONTAINED_ENTRIES: u8 = 0x0a;
 const COLLECTION: u8 = 0x10;
 const COUNTS: u8 = 0x11;
 
@@ -99,6 +102,8 @@ pub enum Key<'a> {
     NoData,
     /// The replicated format version. Absent until the first upgrade is finalised.
     FinalisedFormat,
+    /// Marks that no later log entry needs stored rows, which may therefore be evicted to object storage.
+    SelfContainedEntries,
     /// A log entry of a large transaction, stored unapplied until the transaction ends.
     StagedEntry {
         index: u64,
@@ -146,6 +151,7 @@ impl<'a> Key<'a> {
             | Key::InstallProgress
             | Key::NoData
             | Key::FinalisedFormat
+            | Key::SelfContainedEntries
             | Key::StagedEntry { .. }
             | Key::NamedSnapshot { .. }
             | Key::DeferredChange { .. }
@@ -172,6 +178,7 @@ impl<'a> Key<'a> {
             Key::InstallProgress => out.push(INSTALL_PROGRESS),
             Key::NoData => out.push(NO_DATA),
             Key::FinalisedFormat => out.push(FINALISED_FORMAT),
+            Key::SelfContainedEntries => out.push(SELF_CONTAINED_ENTRIES),
             Key::StagedEntry { index } => {
                 out.push(STAGED_ENTRY);
                 out.extend_from_slice(&index.to_be_bytes());
@@ -272,6 +279,7 @@ fn decode_meta(bytes: &[u8]) -> Option<Key<'_>> {
         INSTALL_PROGRESS if rest.is_empty() => Some(Key::InstallProgress),
         NO_DATA if rest.is_empty() => Some(Key::NoData),
         FINALISED_FORMAT if rest.is_empty() => Some(Key::FinalisedFormat),
+        SELF_CONTAINED_ENTRIES if rest.is_empty() => Some(Key::SelfContainedEntries),
         STAGED_ENTRY => {
             let index = rest.try_into().ok().map(u64::from_be_bytes)?;
             Some(Key::StagedEntry { index })
@@ -294,7 +302,7 @@ mod tests {
     #[test]
     fn encoding_matches_documented_layout() {
         let part = [&[7; SESSION_BYTES][..], &[0, 0, 1, 2]].concat();
-        let cases: [(Key<'_>, u8, &[u8]); 16] = [
+        let cases: [(Key<'_>, u8, &[u8]); 17] = [
             (Key::FormatVersion, 0, &[0x00]),
             (Key::Applied, 0, &[0x01]),
             (Key::Counters, 0, &[0x02]),
@@ -302,6 +310,7 @@ mod tests {
             (Key::InstallProgress, 0, &[0x04]),
             (Key::NoData, 0, &[0x05]),
             (Key::FinalisedFormat, 0, &[0x08]),
+            (Key::SelfContainedEntries, 0, &[0x0a]),
             (Key::DeferredChange { space: 1, key: &[7, 8] }, 0, &[0x09, 1, 7, 8]),
             (Key::StagedEntry { index: 0x0102 }, 0, &[0x06, 0, 0, 0, 0, 0, 0, 1, 2]),
             (Key::NamedSnapshot { name: b"new" }, 0, b"\x07new"),

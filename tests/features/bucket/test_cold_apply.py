@@ -9,6 +9,7 @@ from datetime import datetime, timedelta
 
 import pytest
 from pymongo import WriteConcern
+from pymongo.errors import OperationFailure
 
 from harness.buckets import assert_equal_states, document, fill, flags, settle
 from harness.replica_set import ReplicaSet
@@ -18,6 +19,7 @@ from harness.wire import op_msg
 
 SENSORS = 40
 MEASUREMENTS = 100
+EVICTION_NOT_ALLOWED = 7600013
 
 
 def measurement(sensor: int, seconds: float) -> dict:
@@ -116,6 +118,60 @@ def test_readers_that_wait_for_the_bucket_leave_threads_for_others(tmp_path):
             server.kill()
 
 
+def step_up(cluster: ReplicaSet, member: Server) -> None:
+    def is_primary() -> bool:
+        with suppress(OperationFailure):
+            cluster.direct(member).admin.command("replSetStepUp")
+        return cluster.primary() is member
+
+    eventually(is_primary, "the election")
+
+
+def allow_eviction(cluster: ReplicaSet, with_bucket: Server) -> None:
+    """Makes a member with a bucket primary for a moment."""
+    original = cluster.primary()
+    step_up(cluster, with_bucket)
+    oplog = cluster.direct(with_bucket).local["oplog.rs"]
+    eventually(lambda: oplog.find_one({"o.msg": "object storage enabled"}), "the log entry that allows eviction")
+    step_up(cluster, original)
+
+
+@pytest.mark.parametrize("has_been_primary", [True, False])
+def test_cold_secondary_catches_up_with_a_primary_that_has_never_seen_it(s3, url, has_been_primary):
+    with ReplicaSet().start(3, *TEST_COMMANDS) as cluster, cluster.client() as client:
+        cold, other = cluster.secondaries()
+        local = [cluster.primary(), other]
+        cold.stop()
+        cold.flags += flags(url, 1)[len(TEST_COMMANDS) : -1]
+        cold.start()
+        cluster.wait_until_healthy()
+        if has_been_primary:
+            allow_eviction(cluster, cold)
+
+        client.shop.items.create_index("group")
+        fill(client)
+        assert_equal_states(cluster)
+        if has_been_primary:
+            settle(cluster.direct(cold))
+        else:
+            cluster.direct(cold).admin.command("fsync")
+            cold.wait_for_log(EVICTION_NOT_ALLOWED, 60)
+
+        # A restart caches what the next one reads.
+        cold.stop()
+        cold.start()
+        for member in [cold, *local]:
+            member.stop()
+        for member in local:
+            member.start()
+        client.shop.items.delete_many({"_id": {"$mod": [1000, 500]}})
+
+        with s3.outage(hangs=False):
+            cold.start()
+            client.shop.get_collection("other", write_concern=WriteConcern(w=3, wtimeout=60_000)).insert_one({})
+        assert_equal_states(cluster)
+
+
 @pytest.mark.parametrize("primary_has_bucket", [True, False])
 def test_cold_secondaries_apply_writes_during_an_outage(s3, url, primary_has_bucket):
     bucket = flags(url, 1)[:-1]
@@ -129,6 +185,7 @@ def test_cold_secondaries_apply_writes_during_an_outage(s3, url, primary_has_buc
                 secondary.flags += bucket[len(TEST_COMMANDS) :]
                 secondary.start()
                 cluster.wait_until_healthy()
+            allow_eviction(cluster, secondaries[0])
 
         client = cluster.direct(primary)
         shop = client.get_database("shop", write_concern=WriteConcern(w=3, wtimeout=60_000))

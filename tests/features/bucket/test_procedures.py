@@ -100,7 +100,7 @@ def test_turn_on_and_off_member_by_member(s3, url):
                 assert member.stop() == 0
                 member.start(*flags(url)[2:])
                 cluster.wait_until_healthy()
-                eventually(lambda: disk_bytes(member) < 4 << 20, "eviction")
+            eventually(lambda: all(disk_bytes(member) < 4 << 20 for member in cluster.members), "eviction")
             for member in cluster.members:
                 assert member.stop() == 0
                 member.start().wait_for_log(LEFT, 120)

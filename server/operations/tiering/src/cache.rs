@@ -15,7 +15,7 @@ use crate::objects::{CHUNK_BYTES, TableObjects};
 use crate::records::{TEMPORARY_EXTENSION, corrupt, if_exists};
 use parking_lot::{Mutex, RwLock};
 use quire_engine::{TableFiles, TableRead, TableReader};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
@@ -109,6 +109,10 @@ impl TableCache {
         self.tables.read().values().cloned().collect()
     }
 
+    pub(crate) fn local_bytes(&self) -> usize {
+        local_bytes(&self.tables())
+    }
+
     pub(crate) fn set_delete_on_close(&self, delete: bool) {
         self.delete_on_close.store(delete, SeqCst);
     }
@@ -155,7 +159,7 @@ impl TableCache {
     }
 
     /// Downloads the evicted parts of the given files.
-    pub(crate) fn download(&self, paths: &[PathBuf]) -> io::Result<()> {
+    pub(crate) fn download(&self, paths: &BTreeSet<PathBuf>) -> io::Result<()> {
         for path in paths {
             let table = self.tables.read().get(path).cloned();
             if let Some(table) = table.filter(|table| table.evicted_bytes() > 0) {
@@ -167,14 +171,14 @@ impl TableCache {
 
     /// Evicts chunks with the CLOCK algorithm until the table files use at most `capacity` bytes.
     ///
-    /// The `resident` files, and those that are not uploaded yet, are never evicted. They count for
-    /// at most half of the capacity, so an upload backlog exceeds the limit instead of emptying the
-    /// cache.
-    pub fn evict(&self, capacity: usize, resident: &[PathBuf]) -> io::Result<()> {
+    /// Only uploaded files are evicted, and among SST files only the listed ones, because a new file may belong to a
+    /// resident key space. The others count for at most half of the capacity, so an upload backlog exceeds the limit
+    /// instead of emptying the cache.
+    pub fn evict(&self, capacity: usize, sst_files: &BTreeSet<PathBuf>) -> io::Result<()> {
         let mut evictable = Vec::new();
         let mut kept_bytes = 0;
         for (path, table) in self.tables.read().iter() {
-            if table.is_uploaded() && !resident.contains(path) {
+            if table.is_uploaded() && (is_blob_file(path) || sst_files.contains(path)) {
                 evictable.push(table.clone());
             } else {
                 kept_bytes += table.local_bytes();
@@ -202,7 +206,12 @@ impl TableCache {
 }
 
 fn is_table(path: &Path) -> bool {
-    path.extension().is_some_and(|extension| extension == "sst" || extension == "blob")
+    path.extension().is_some_and(|extension| extension == "sst") || is_blob_file(path)
+}
+
+/// Resident key spaces have no blob files.
+fn is_blob_file(path: &Path) -> bool {
+    path.extension().is_some_and(|extension| extension == "blob")
 }
 
 /// Returns whether `path` is a temporary file, or the `.stub` file of a table that no longer

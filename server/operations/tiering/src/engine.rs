@@ -98,6 +98,7 @@ pub(crate) struct PublishedReport {
 }
 
 /// An open RocksDB instance that reads its table files through a [`TableCache`].
+#[derive(Clone)]
 pub(crate) struct TieredStore {
     path: PathBuf,
     pub rocks: Arc<RocksEngine>,
@@ -143,7 +144,11 @@ impl TieredEngine {
         })
     }
 
-    pub fn rocks(&self) -> Arc<RocksEngine> {
+    pub fn store(&self) -> TieredStore {
+        self.store.read().clone()
+    }
+
+    fn rocks(&self) -> Arc<RocksEngine> {
         self.store.read().rocks.clone()
     }
 

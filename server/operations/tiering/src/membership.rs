@@ -59,6 +59,10 @@ impl SetControl for RestoredMember {
     }
 
     fn report_corruption(&self, _: &str) {}
+
+    fn is_restoring(&self) -> bool {
+        true
+    }
 }
 
 /// A running member. Its references are weak, so that background tasks do not keep the store open.
@@ -112,6 +116,10 @@ impl SetControl for RaftMember {
         if let Some(replica) = self.replica.upgrade() {
             replica.report_corruption(reason.to_owned());
         }
+    }
+
+    fn is_restoring(&self) -> bool {
+        false
     }
 }
 

@@ -13,13 +13,13 @@ use crate::records::random_id;
 use parking_lot::Mutex;
 use quire_documents::Documents;
 use quire_engine::{Engine, RocksOptions, TableFiles};
-use quire_log::{Completeness, LogIndex, StateMachine};
+use quire_log::{Completeness, StateMachine};
 use quire_object_store::Bucket;
 use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, Once, Weak};
 use std::time::Duration;
 
 /// How long a background task waits if it has nothing to do or cannot run yet.
@@ -76,6 +76,9 @@ pub trait SetControl: Send + Sync {
 
     /// Requests a resynchronisation, which discards this member's data and copies another member's.
     fn report_corruption(&self, reason: &str);
+
+    /// Returns whether an offline restore is writing the store. Unlike a member, it may wait for the bucket.
+    fn is_restoring(&self) -> bool;
 }
 
 /// A member's tiered storage service, which uploads, evicts, repairs and garbage collects table
@@ -95,6 +98,7 @@ pub struct Tiering {
     registration_lock: Mutex<()>,
     /// Whether the server has downloaded all tables and stopped using the bucket.
     has_left_bucket: AtomicBool,
+    eviction_warning: Once,
 }
 
 /// A newly opened storage engine, with the service that moves its table files to the bucket.
@@ -137,6 +141,7 @@ impl Tiering {
             seed_sources: Mutex::new(seed_sources),
             registration_lock: Mutex::new(()),
             has_left_bucket: AtomicBool::new(false),
+            eviction_warning: Once::new(),
         };
         Ok(TieredStorage { engine, service: Arc::new(tiering) })
     }
@@ -191,8 +196,8 @@ impl Tiering {
         !self.options.is_leaving_bucket() && self.seed_sources.lock().contains(&leader)
     }
 
-    /// Replaces an empty member's store with the leader's latest checkpoint. The table files stay
-    /// in the bucket, and are downloaded on demand.
+    /// Replaces an empty member's store with the leader's latest checkpoint. Except for the resident key spaces,
+    /// the table files stay in the bucket, and are downloaded on demand.
     pub fn seed(&self, documents: &Documents, view: &SetView, leader: u64) -> io::Result<()> {
         // Register before reading the checkpoint. Registering suspends garbage collection, which
         // could otherwise delete the checkpoint's tables.
@@ -225,12 +230,15 @@ impl Tiering {
 
         let store = self.engine()?.prepare_replacement(Some(&report))?;
 
-        // Reject a checkpoint that was taken before the leader's first flush, or while the leader
+        let live = store.rocks.live_sst_files().map_err(io::Error::other)?;
+        store.files.cache.download(&live.resident)?;
+
+        // Reject a checkpoint that was taken before eviction was allowed, or while the leader
         // itself was still receiving a snapshot.
         let content = Documents::open(store.rocks.clone()).map_err(io::Error::other)?;
         let is_usable = content.completeness() == Completeness::Complete
             && !content.has_no_data()
-            && content.applied().index > LogIndex::ZERO;
+            && content.requires_self_contained_entries();
         is_usable.then_some(store).ok_or_else(unusable)
     }
 }

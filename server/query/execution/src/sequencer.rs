@@ -63,7 +63,6 @@ use scheduler::LogScheduler;
 use state_guard::{PublishedState, StateGuard};
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use write_throttle::WriteThrottle;
 
@@ -117,7 +116,6 @@ pub struct Sequencer {
     row_trackers: RowTrackers,
     scheduler: LogScheduler,
     write_throttle: WriteThrottle,
-    peer_uses_object_storage: AtomicBool,
     state: Mutex<State>,
     published: Mutex<PublishedState>,
     releases: Mutex<Vec<Release>>,
@@ -148,7 +146,6 @@ impl Sequencer {
         Sequencer {
             scheduler: LogScheduler::new(&documents, &replica),
             write_throttle: WriteThrottle::default(),
-            peer_uses_object_storage: AtomicBool::new(false),
             documents,
             replica,
             clock,
@@ -343,6 +340,11 @@ impl Sequencer {
     ) -> Result<Sequenced, BatchRejection> {
         let mut state = self.lock_for_writes()?;
         state.check_not_held(&batch)?;
+        // Another leader may have added the requirement since the batch was prepared.
+        if !batch.is_self_contained() && self.needs_self_contained_entries() {
+            return Err(BatchRejection::CatalogChanged);
+        }
+
         let documents = &self.documents;
         let read = if batch.needs_snapshot() { documents.view() } else { documents.live() };
         let mut admitted = state.control.admit(&read, batch, self.clock.now_millis())?;
@@ -426,6 +428,10 @@ impl Sequencer {
         if self.disk_space() == DiskSpaceLevel::None {
             return Err(BatchRejection::Error(disk_full()));
         }
+        self.lock_despite_full_disk()
+    }
+
+    fn lock_despite_full_disk(&self) -> Result<StateGuard<'_>, BatchRejection> {
         if let Some(generation) = self.long_holds.generation() {
             return Err(BatchRejection::CatalogBusy { generation });
         }
@@ -458,15 +464,10 @@ impl Sequencer {
         self.long_holds.wait().await;
     }
 
-    /// Records whether another member of the replica set uses object storage.
-    pub fn set_peer_uses_object_storage(&self, is_used: bool) {
-        self.peer_uses_object_storage.store(is_used, Ordering::Relaxed);
-    }
-
     /// Returns whether log entries must hold the stored data that applying them needs, because a member may have evicted it.
+    /// A member with object storage logs it from the start, so that its own requirement can overtake any prepared write.
     fn needs_self_contained_entries(&self) -> bool {
-        self.documents.uses_object_storage()
-            || self.peer_uses_object_storage.load(Ordering::Relaxed)
+        self.documents.uses_object_storage() || self.documents.requires_self_contained_entries()
     }
 
     fn row_logging(&self) -> RowLogging {

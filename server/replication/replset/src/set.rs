@@ -41,7 +41,7 @@ use quire_consensus::{Candidacy, MemberView, Replica};
 use quire_execution::Sequencer;
 use quire_execution::wait::{BoxedFuture, Signal};
 use quire_log::Term;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
@@ -156,8 +156,6 @@ struct Inner {
     view: MemberView,
     bound_config: Option<Arc<BoundConfig>>,
     peer_gossip: BTreeMap<RaftId, PeerGossip>,
-    /// The peers that last reported using object storage. A stopped one stays listed, because it will apply the log later.
-    peers_with_object_storage: BTreeSet<RaftId>,
     frozen_until: Option<Instant>,
     maintenance: u32,
     /// Whether this follower holds the fsync lock, and so could accept no write as primary.

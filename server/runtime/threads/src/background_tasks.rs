@@ -6,6 +6,7 @@ use crate::database_tasks::DatabaseTasks;
 use parking_lot::Mutex;
 use quire_bson::doc;
 use quire_compat::parameters::Parameters;
+use quire_documents::Effect;
 use quire_execution::{DiskSpaceLevel, WRITE_THROTTLE_INTERVAL};
 use quire_request::compute_pool::{BackgroundSupervisor, ComputeFuture};
 use quire_request::host::DiskSpace;
@@ -69,6 +70,9 @@ const TRANSACTION_CHECK_EVERY: Duration = Duration::from_secs(1);
 /// Interval between checks of whether periodic no-ops have been re-enabled.
 const NOOP_CHECK_EVERY: Duration = Duration::from_secs(1);
 
+/// Interval between checks of whether a primary with object storage has yet to allow eviction.
+const EVICTION_CHECK_EVERY: Duration = Duration::from_millis(200);
+
 /// Starts the tasks. Must be called on a Tokio runtime.
 pub fn start(server: &Arc<Server>) {
     let tasks = server.tasks();
@@ -105,6 +109,10 @@ pub fn start(server: &Arc<Server>) {
     if server.groups().replicated().documents.compaction_backlog().is_some() {
         let task = Task::new("write-throttle").backoff_max(WRITE_THROTTLE_BACKOFF_MAX);
         tasks.spawn(task, server.clone(), throttle_writes);
+    }
+
+    if server.groups().replicated().documents.uses_object_storage() {
+        tasks.spawn(Task::new("bucket-enable"), server.clone(), allow_eviction);
     }
 
     // A standalone server needs no periodic no-ops, because it has no secondaries.
@@ -169,6 +177,15 @@ async fn merge_time_series(server: Arc<Server>) -> RoundResult {
 async fn throttle_writes(server: Arc<Server>) -> RoundResult {
     server.groups().replicated().sequencer.update_write_throttle();
     Ok(Next::After(WRITE_THROTTLE_INTERVAL))
+}
+
+/// Logs the entry after which members may evict data to object storage, if this is the first primary that uses it.
+async fn allow_eviction(server: Arc<Server>) -> RoundResult {
+    let group = server.groups().replicated();
+    if server.groups().accepts_writes() && !group.documents.requires_self_contained_entries() {
+        group.sequencer.append(vec![Effect::RequireSelfContainedEntries]).await?;
+    }
+    Ok(Next::After(EVICTION_CHECK_EVERY))
 }
 
 async fn watch_disk(server: Arc<Server>) -> RoundResult {

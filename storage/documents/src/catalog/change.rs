@@ -156,7 +156,9 @@ impl Catalog {
             | Effect::StagePart(_)
             | Effect::PublishParts { .. }
             | Effect::RemoveSession { .. }
-            | Effect::RaiseFormat(_) | Effect::Noop { .. } => Ok(()),
+            | Effect::RaiseFormat(_)
+            | Effect::RequireSelfContainedEntries
+            | Effect::Noop { .. } => Ok(()),
         }
     }
 

@@ -49,8 +49,8 @@ impl Header {
         check_version(input.u8()?)?;
         let wall_millis = input.i64()?;
         let names = EntryNames::read(input)?;
-        // The smallest encoded change takes two bytes: the contents of no layers.
-        let count = input.count(2)?;
+        // The smallest encoded change is only its tag.
+        let count = input.count(1)?;
 
         let mut key_cost = 0;
         if matches!(input.clone().u8(), Ok(tag::KEY_COST)) {
@@ -124,6 +124,7 @@ fn read(input: &mut BinaryReader<'_>, payload: &Bytes) -> Result<Effect, Malform
                 .map(Effect::RaiseFormat)
                 .ok_or(MalformedRecord::Number)
         }
+        tag::REQUIRE_SELF_CONTAINED_ENTRIES => Ok(Effect::RequireSelfContainedEntries),
         tag::NOOP => Ok(Effect::Noop { note: input.doc()? }),
         unknown => Err(MalformedRecord::Tag(unknown)),
     }

@@ -60,6 +60,7 @@ pub(super) mod tag {
     pub(in crate::effect) const LAYER_CONTENTS: u8 = 30;
     /// Precedes the effects, and is not one of them.
     pub(in crate::effect) const KEY_COST: u8 = 31;
+    pub(in crate::effect) const REQUIRE_SELF_CONTAINED_ENTRIES: u8 = 32;
 }
 
 impl Effects {
@@ -143,6 +144,7 @@ impl Effect {
             | Effect::DropCollection { .. }
             | Effect::IndexReady { .. }
             | Effect::RaiseFormat(_)
+            | Effect::RequireSelfContainedEntries
             | Effect::DropIndex { .. } => 0,
         };
         FIXED + more
@@ -277,6 +279,7 @@ fn write(out: &mut BinaryWriter, effect: &Effect) {
             out.u8(tag::RAISE_FORMAT);
             out.u32(version.0.into());
         }
+        Effect::RequireSelfContainedEntries => out.u8(tag::REQUIRE_SELF_CONTAINED_ENTRIES),
         Effect::Noop { note } => {
             out.u8(tag::NOOP);
             out.doc(note);

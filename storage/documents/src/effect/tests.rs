@@ -226,6 +226,7 @@ fn effect() -> impl Strategy<Value = Effect> {
         snapshot_effect(),
         session_effect(),
         document().prop_map(|note| Effect::Noop { note }),
+        Just(Effect::RequireSelfContainedEntries),
     ]
 }
 
@@ -366,4 +367,11 @@ fn names_of_a_million_collections_are_found() {
 
     let drops = Vec::from_iter(ids().map(|id| Effect::DropCollection { id }));
     assert_eq!(names.subset_for(&drops), names);
+}
+
+#[test]
+fn effect_without_fields_round_trips() {
+    let entry =
+        Effects { effects: vec![Effect::RequireSelfContainedEntries], ..Effects::default() };
+    assert_eq!(Effects::decode(&entry.encode()), Ok(entry));
 }

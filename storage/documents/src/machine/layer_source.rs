@@ -48,7 +48,7 @@ impl<'a> LayerSource<'a> {
     /// Copies a layer, unless that needs more than `bytes_max` bytes from storage.
     pub(super) fn copy(self, layer: KeyLayer, bytes_max: usize) -> EngineResult<LayerCopy> {
         match self {
-            // The leader logs the contents if any member uses object storage.
+            // No layer is evicted before self-contained entries are required.
             LayerSource::Stored(stored) => allow_remote_reads(|| read(stored, layer, bytes_max)),
             LayerSource::Logged(logged) => {
                 Ok(LayerCopy { entries: logged.0.get(&layer).cloned(), read_bytes: 0 })

@@ -60,6 +60,8 @@ pub(super) struct Step<'a> {
     skips_effects: bool,
     /// False for a transaction's view of its own writes.
     is_committed: bool,
+    /// Whether the entries must hold the old rows that they need.
+    requires_self_contained_entries: bool,
     key: Vec<u8>,
 }
 
@@ -102,6 +104,7 @@ impl<'a> Step<'a> {
             configuration: None,
             skips_effects: false,
             is_committed: false,
+            requires_self_contained_entries: false,
             key: Vec::new(),
         }
     }
@@ -109,6 +112,15 @@ impl<'a> Step<'a> {
     /// Declares that the changes are committed, so that new definitions count for their database's memory.
     pub(super) fn committed(self) -> Step<'a> {
         Step { is_committed: true, ..self }
+    }
+
+    /// Declares whether an earlier batch has applied [`Effect::RequireSelfContainedEntries`].
+    pub(super) fn with_self_contained_entries(self, are_required: bool) -> Step<'a> {
+        Step { requires_self_contained_entries: are_required, ..self }
+    }
+
+    pub(super) fn requires_self_contained_entries(&self) -> bool {
+        self.requires_self_contained_entries
     }
 
     /// Records that log entries were skipped rather than applied, as on an arbiter, so the store
@@ -170,6 +182,11 @@ impl<'a> Step<'a> {
             | Effect::DropSnapshot { .. } => self.apply_snapshot_effect(effect),
             // The caller stores the version, because an arbiter must do so too.
             Effect::RaiseFormat(_) => Ok(()),
+            Effect::RequireSelfContainedEntries => {
+                self.batch.put(space(KeySpace::Meta), &Key::SelfContainedEntries.encode(), &[]);
+                self.requires_self_contained_entries = true;
+                Ok(())
+            }
             // These effects write nothing here. `apply_entry` handles `StagePart` and
             // `PublishParts`.
             Effect::StagePart(_)

@@ -127,6 +127,15 @@ impl Documents {
         let mut batch = Batch::new();
         batch.delete(space(KeySpace::Meta), &Key::Configuration.encode());
         put_applied(&mut batch, applied);
+
+        // The new log starts here, so the requirement can be revoked.
+        let requirement = Key::SelfContainedEntries.encode();
+        if self.uses_object_storage() {
+            batch.put(space(KeySpace::Meta), &requirement, &[]);
+        } else {
+            batch.delete(space(KeySpace::Meta), &requirement);
+        }
+
         self.engine().write(&batch, Durability::Synced).map_err(fatal)?;
         Ok(applied)
     }

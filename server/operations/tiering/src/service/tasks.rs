@@ -2,11 +2,12 @@
 //! that hangs during an outage does not delay the other tasks.
 
 use super::{POLL_INTERVAL, SetControl, SetView, Tiering};
-use crate::engine::PublishedReport;
+use crate::engine::{PublishedReport, TieredStore};
 use crate::identity::BINDING_FILE;
 use crate::liveness::{HolderReport, collect_garbage, reporting_nodes};
 use crate::objects::is_outage;
 use crate::records::sync_parent;
+use quire_documents::allows_eviction;
 use quire_engine::{CompactionBacklog, Engine};
 use quire_tasks::{Next, Task, TaskSupervisor};
 use std::sync::Arc;
@@ -162,16 +163,11 @@ impl Tiering {
 
     /// Shrinks the local cache to its configured size. Evicts nothing during an outage, when the
     /// data could not be downloaded again.
-    fn evict(&self, _: &dyn SetControl) -> io::Result<Duration> {
+    fn evict(&self, set: &dyn SetControl) -> io::Result<Duration> {
         if let Some(capacity) = self.options.cache_bytes
             && self.objects.is_available()
         {
-            let resident = self.engine()?.rocks().resident_files().map_err(io::Error::other)?;
-            let files = self.files()?;
-            files.cache.evict(capacity as usize, &resident)?;
-
-            // A member that was seeded from a checkpoint starts without any local data.
-            files.cache.download(&resident)?;
+            self.shrink_cache(capacity as usize, set)?;
         }
 
         if self.options.is_stress_test {
@@ -182,6 +178,27 @@ impl Tiering {
             return Ok(STRESS_FLUSH_INTERVAL);
         }
         Ok(TICK)
+    }
+
+    /// Evicts data beyond `capacity`, unless applying the log might need it.
+    fn shrink_cache(&self, capacity: usize, set: &dyn SetControl) -> io::Result<()> {
+        let TieredStore { rocks, files, .. } = self.engine()?.store();
+        if set.is_restoring() || allows_eviction(&*rocks).map_err(io::Error::other)? {
+            let live = rocks.live_sst_files().map_err(io::Error::other)?;
+            return files.cache.evict(capacity, &live.evictable);
+        }
+
+        if files.cache.local_bytes() > capacity {
+            self.eviction_warning.call_once(|| {
+                tracing::warn!(
+                    target: "STORAGE",
+                    id = 7_600_013,
+                    "The cache exceeds its size, because eviction begins only after a member with \
+                     --bucketUrl has been primary. Restart the primary with that option"
+                );
+            });
+        }
+        Ok(())
     }
 
     /// Polls the bucket during an outage, until it is back.

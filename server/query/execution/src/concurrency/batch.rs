@@ -230,6 +230,10 @@ impl PlannedEntry {
 }
 
 impl WriteBatch<'_, '_> {
+    pub fn is_self_contained(&self) -> bool {
+        self.writes.iter().all(|writes| writes.row_logging == RowLogging::SelfContained)
+    }
+
     /// Returns true if validation needs a snapshot, because it counts the rows of a capped
     /// collection. Other batches use the cheaper live state.
     pub fn needs_snapshot(&self) -> bool {

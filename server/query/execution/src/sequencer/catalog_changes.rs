@@ -192,7 +192,11 @@ impl Sequencer {
     }
 
     fn propose_unchecked(&self, effects: &[Effect]) -> Result<Submitted, BatchRejection> {
-        let mut state = self.lock_for_writes()?;
+        let mut state = match effects {
+            // This entry allows eviction, which frees disk space.
+            [Effect::RequireSelfContainedEntries] => self.lock_despite_full_disk()?,
+            _ => self.lock_for_writes()?,
+        };
         let (catalog, now) = (self.documents.catalog(), self.clock.now_millis());
         let mut entry = state.control.plan(&catalog, effects.to_vec(), now);
         self.propose(&mut state.control, &mut entry, None, ProposalPace::Immediate)

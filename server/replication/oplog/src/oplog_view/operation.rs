@@ -200,6 +200,7 @@ fn operation<'a>(
         Effect::Noop { note } => Operation::Note(note.clone()),
         Effect::IndexEntries { .. } => note("index build in progress"),
         Effect::RaiseFormat(_) => note("upgrade finalised"),
+        Effect::RequireSelfContainedEntries => note("object storage enabled"),
         Effect::SetSearchIndexes { .. } => note("search indexes changed"),
         Effect::IndexReady { .. } => note("index build complete"),
         command => commands::of(content, command, image).unwrap_or_else(unknown),

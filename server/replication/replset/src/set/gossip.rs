@@ -26,7 +26,6 @@ pub(super) struct Gossip {
     pub(super) frozen: bool,
     /// Whether the sender's compaction backlog leaves no room for writes.
     pub(super) is_backlog_full: bool,
-    pub(super) uses_object_storage: bool,
     pub(super) elected_millis: i64,
     /// Whether the sender requests the receiver's state in reply.
     pub(super) wants_reply: bool,
@@ -49,7 +48,6 @@ impl Gossip {
             "newest": i32::from(self.formats.1.0),
             "frozen": self.frozen,
             "backlogFull": self.is_backlog_full,
-            "objectStorage": self.uses_object_storage,
             "elected": self.elected_millis,
             "asks": self.wants_reply,
         };
@@ -82,7 +80,6 @@ impl Gossip {
             formats: (format("format")?, format("newest")?),
             frozen: flag("frozen")?,
             is_backlog_full: flag("backlogFull") == Some(true),
-            uses_object_storage: flag("objectStorage") == Some(true),
             elected_millis: long("elected")?,
             wants_reply: flag("asks")?,
             detail: match doc.get("detail") {
@@ -130,7 +127,6 @@ impl ReplicaSet {
             formats,
             frozen: self.is_ineligible(&inner),
             is_backlog_full: backlog.is_some_and(|backlog| backlog.free_files() == 0),
-            uses_object_storage: parts.sequencer.documents().uses_object_storage(),
             elected_millis: inner.elected.map_or(0, |elected| elected.at_millis),
             wants_reply,
             detail: Vec::new(),
@@ -155,8 +151,6 @@ impl ReplicaSet {
             }
             inner.gossip_is_due = false;
             inner.last_gossip = Some(Instant::now());
-            // No gossip arrives after the last peer has been removed.
-            self.publish_object_storage_use(&mut inner);
             (inner.other_nodes(self.startup.node), regular)
         };
         let Some(gossip) = self.gossip_of(was_regular) else { return };
@@ -187,14 +181,6 @@ impl ReplicaSet {
             if !known {
                 return;
             }
-
-            if gossip.uses_object_storage {
-                inner.peers_with_object_storage.insert(from);
-            } else {
-                inner.peers_with_object_storage.remove(&from);
-            }
-            self.publish_object_storage_use(&mut inner);
-
             let now = Instant::now();
             let since = inner
                 .peer_gossip
@@ -211,17 +197,6 @@ impl ReplicaSet {
             self.send_configuration(from);
         }
         self.progressed.notify();
-    }
-
-    /// Reports to the sequencer whether another current member uses object storage.
-    fn publish_object_storage_use(&self, inner: &mut super::Inner) {
-        let members = inner.other_nodes(self.startup.node);
-        let listed = &mut inner.peers_with_object_storage;
-        listed.retain(|node| members.contains(node));
-
-        if let Some(parts) = self.parts.get() {
-            parts.sequencer.set_peer_uses_object_storage(!listed.is_empty());
-        }
     }
 
     /// Asks the leader for the replica set configuration, by gossiping that this member has none.
@@ -278,7 +253,6 @@ mod tests {
             formats: (super::FormatVersion(4), super::FormatVersion(5)),
             frozen: true,
             is_backlog_full: true,
-            uses_object_storage: true,
             elected_millis: 10,
             wants_reply: false,
             detail: vec![1, 2],

@@ -246,11 +246,13 @@ impl Step<'_> {
         row_key: &[u8],
     ) -> Result<Option<Vec<u8>>, EngineError> {
         self.key(Key::Row { collection: id.0, row_key });
+        let read_stored = || self.below.get(space(KeySpace::Rows), &self.key);
         let current_row = match self.rows.last(&self.batch, &self.key) {
             Some(BatchOperation::Put { value, .. }) => Some(value.to_vec()),
             Some(_) => None,
-            // The leader logs with `RowLogging::SelfContained` if any member uses object storage.
-            None => allow_remote_reads(|| self.below.get(space(KeySpace::Rows), &self.key))?,
+            None if self.requires_self_contained_entries => read_stored()?,
+            // No row is evicted before self-contained entries are required.
+            None => allow_remote_reads(read_stored)?,
         };
         match current_row {
             Some(bytes) if Row::decode(&bytes).is_none() => Err(EngineError::Corruption(format!(

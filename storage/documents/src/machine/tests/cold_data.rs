@@ -3,7 +3,7 @@
 use super::named_snapshots::{drop_snapshot, save, then};
 use super::time_series::{delete_measurement, measured, series};
 use super::*;
-use crate::{PriorVersion, RESIDENT_SPACES, indexed_fields};
+use crate::{PriorVersion, RESIDENT_SPACES, allows_eviction, indexed_fields};
 use proptest::prelude::*;
 use quire_bson::DateTime;
 use quire_engine::{CacheMiss, EngineResult, EngineStats, EntryVisitor, check_may_wait};
@@ -157,6 +157,39 @@ fn measurement_keys(documents: &Documents, direction: Direction) -> Vec<Vec<u8>>
 fn planted_read_during_apply_is_caught() {
     let (_, documents) = OutageEngine::open(memory(), true);
     then(&documents, vec![create(COLLECTION, "c", Layout::ById)]);
+}
+
+#[test]
+fn eviction_is_allowed_once_a_crash_cannot_replay_earlier_entries() {
+    let (engine, documents) = applied(vec![create(COLLECTION, "c", Layout::ById)]);
+    engine.flush().unwrap();
+    assert!(!documents.requires_self_contained_entries());
+
+    then(&documents, vec![Effect::RequireSelfContainedEntries]);
+    assert!(documents.requires_self_contained_entries());
+    assert!(!allows_eviction(&*engine).unwrap());
+
+    engine.flush().unwrap();
+    assert!(allows_eviction(&*engine).unwrap());
+    let restarted = Documents::open(Arc::new(engine.after_crash(0))).unwrap();
+    assert!(restarted.requires_self_contained_entries());
+}
+
+#[test]
+fn restore_without_a_bucket_revokes_the_requirement() {
+    let (engine, documents) = applied(vec![Effect::RequireSelfContainedEntries]);
+    documents.detach_from_replica_set().unwrap();
+    assert!(!Documents::open(engine).unwrap().requires_self_contained_entries());
+}
+
+#[test]
+#[cfg(debug_assertions)]
+#[should_panic(expected = "could wait for object storage")]
+fn entry_that_needs_a_row_is_caught_once_eviction_is_allowed() {
+    let (_, documents) =
+        applied(vec![create(COLLECTION, "c", Layout::ById), insert(1, doc! { "_id": 1 })]);
+    then(&documents, vec![Effect::RequireSelfContainedEntries]);
+    then(&documents, vec![delete(1)]);
 }
 
 #[test]
