@@ -234,6 +234,7 @@ async fn run(
         script_threads: Arc::new(ScriptThreads::default()),
         tls: tls.clone(),
         pending_handshakes: Arc::default(),
+        operator_places: Acceptor::operator_places(),
     };
     let acceptors = listeners.accept(&acceptor);
     if let Some(console) = &console {

@@ -10,6 +10,7 @@ import socket
 import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
+from tempfile import TemporaryDirectory
 
 import pytest
 from attacker import encode
@@ -180,6 +181,20 @@ def test_silent_connections_leave_room_for_a_member() -> None:
 
         assert not from_member_address.recv(1)
         assert time.monotonic() - resumed >= 1
+
+
+def test_rejected_connections_leave_room_for_an_operator() -> None:
+    with TemporaryDirectory(dir="/tmp") as sockets, ExitStack() as held:
+        listen = ("--bind_ip", "127.0.0.1", "--unixSocketPrefix", sockets)
+        server = held.enter_context(Server("--replSet", "rs0", "--maxConns", "20", listen=listen))
+        with suspended(server):
+            silent = [held.enter_context(socket.create_connection(("127.0.0.1", server.port), 60)) for _ in range(300)]
+        assert not silent[-1].recv(1)
+
+        operator = held.enter_context(socket.socket(socket.AF_UNIX))
+        operator.connect(f"{sockets}/mongodb-{server.port}.sock")
+        operator.sendall(encode({"ping": 1}))
+        assert operator.recv(1)
 
 
 def test_queued_unacknowledged_writes_survive_a_disconnect() -> None:

@@ -4,6 +4,7 @@ A delay is measured in the server's CPU time, which a busy machine does not infl
 """
 
 import os
+import select
 import socket
 import ssl
 from collections import Counter
@@ -136,26 +137,46 @@ def test_closed_connections_leave_the_queue_of_handshakes(certificates: Certific
         assert server.cpu_seconds() - before < 2 * DELAY_MAX_CPU_SECONDS
 
 
+def start_handshake(server: Server, address: str, hello: bytes, held: ExitStack) -> bool:
+    """Leaves a handshake unfinished. Returns whether the server has answered its first message."""
+    with suppress(ConnectionError):
+        (connection,) = open_connections(server, [address], held)
+        connection.sendall(hello)
+        return bool(connection.recv(1))
+    return False
+
+
 def test_new_client_displaces_an_unfinished_handshake_at_the_limit(certificates: Certificates, forged_chain: Path) -> None:
     limit = 20
     context = ssl.create_default_context(cafile=certificates.authority)
     with Server("--maxConns", str(limit), *tls_flags(certificates)) as server, ExitStack() as held:
         hello, _ = record_handshake(server, forged_chain)
-
-        def starts_handshake() -> bool:
-            with suppress(ConnectionError):
-                (connection,) = open_connections(server, [OTHER_ADDRESS], held)
-                connection.sendall(hello)
-                return bool(connection.recv(1))
-            return False
-
         for _ in range(limit):
-            eventually(starts_handshake, "a free connection")
-        assert not starts_handshake()
+            eventually(lambda: start_handshake(server, OTHER_ADDRESS, hello, held), "a free connection")
+        assert not start_handshake(server, OTHER_ADDRESS, hello, held)
 
         with context.wrap_socket(socket.create_connection(("127.0.0.1", server.port), 60), server_hostname="localhost") as connection:
             connection.sendall(encode({"ping": 1}))
             assert connection.recv(1)
+
+
+def test_handshakes_from_a_member_address_are_not_displaced(certificates: Certificates, forged_chain: Path) -> None:
+    limit = 30
+    with ReplicaSet().start(2, "--maxConns", str(limit), *tls_flags(certificates)) as cluster, ExitStack() as held:
+        server = cluster.primary()
+        hello, _ = record_handshake(server, forged_chain)
+        from_member = open_connections(server, [MEMBER_ADDRESS] * 10, held)
+        send_to_all(from_member, hello)
+        assert all(connection.recv(1) for connection in from_member)
+
+        # The server accepts connections in order, so it has seen these when it answers the last one.
+        open_connections(server, [OTHER_ADDRESS] * limit, held)
+        start_handshake(server, OTHER_ADDRESS, hello, held)
+
+        closed = select.poll()
+        for connection in from_member:
+            closed.register(connection, select.POLLRDHUP)
+        assert not closed.poll(1000)
 
 
 @pytest.mark.parametrize("is_http", [False, True])

@@ -39,6 +39,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpSocket, UnixListener, lookup_host};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout_at};
 
 /// The default listen backlog.
@@ -46,7 +47,7 @@ const BACKLOG: u32 = 1024;
 
 /// Extra Unix socket connections allowed over the limit, so that an operator can always connect.
 /// The socket requires the permissions of the server's user.
-const RESERVED_FOR_OPERATORS: u64 = 16;
+const RESERVED_FOR_OPERATORS: usize = 16;
 
 /// Maximum number of excess connections kept open to see whether they come from replica set
 /// members. As many again are reserved for the members' known addresses.
@@ -73,6 +74,15 @@ pub struct Acceptor {
     pub script_threads: Arc<ScriptThreads>,
     pub tls: Option<Arc<TlsContext>>,
     pub pending_handshakes: Arc<PendingHandshakes>,
+    /// See [`Acceptor::operator_places`].
+    pub operator_places: Arc<Semaphore>,
+}
+
+/// Why the connection limit admits a connection.
+enum ConnectionPlace {
+    WithinLimit,
+    Operator { _permit: OwnedSemaphorePermit },
+    Exempt,
 }
 
 /// A connection before its TLS handshake.
@@ -258,6 +268,12 @@ impl Acceptor {
         FairQuota::new(connections_max.div_ceil(2) as usize)
     }
 
+    /// Returns the places for Unix socket connections over the limit. They are counted separately, because TCP connections
+    /// also exceed it while they are being rejected or displaced.
+    pub fn operator_places() -> Arc<Semaphore> {
+        Arc::new(Semaphore::new(RESERVED_FOR_OPERATORS))
+    }
+
     /// Returns whether connection logging is suppressed. The `quiet` parameter can change at run
     /// time.
     fn is_quiet(&self) -> bool {
@@ -298,13 +314,13 @@ impl Acceptor {
         let traffic = self.traffic.clone();
         let current = traffic.current.fetch_add(1, Ordering::Relaxed) + 1;
         let open = OpenConnection { traffic: traffic.clone() };
-        let is_exempt = current > self.connections_max && self.may_exceed(current, remote);
-        let is_within_limit =
-            current <= self.connections_max || (!is_exempt && self.displace_handshake(remote));
+
+        let place = self.find_place(current, remote);
+        let is_within_limit = matches!(place, Some(ConnectionPlace::WithinLimit));
         let new = NewConnection { stream, remote_end: remote_end.clone(), is_within_limit };
-        if !is_within_limit && !is_exempt {
+        let Some(place) = place else {
             return self.start_over_limit(new, remote, open, current - 1);
-        }
+        };
 
         let id = traffic.created.fetch_add(1, Ordering::Relaxed) + 1;
         let mut client = Client::new(i64::try_from(id).unwrap_or(i64::MAX), remote);
@@ -328,21 +344,31 @@ impl Acceptor {
         let acceptor = self.clone();
         tokio::spawn(for_client(&client.clone(), async move {
             acceptor.serve(new, client).await;
+            drop(place);
             drop(open);
         }));
     }
 
-    /// Returns whether a connection is exempt from the connection limit.
-    fn may_exceed(&self, current: u64, remote: Option<SocketAddr>) -> bool {
-        match remote {
-            None => current <= self.connections_max.saturating_add(RESERVED_FOR_OPERATORS),
-            Some(remote) => self.server.parameters().connections_override().contains(remote.ip()),
+    /// Applies the connection limit to the `current`th open connection. May displace one in its TLS handshake.
+    fn find_place(&self, current: u64, remote: Option<SocketAddr>) -> Option<ConnectionPlace> {
+        if current <= self.connections_max {
+            return Some(ConnectionPlace::WithinLimit);
         }
+
+        let Some(remote) = remote else {
+            let permit = self.operator_places.clone().try_acquire_owned().ok()?;
+            return Some(ConnectionPlace::Operator { _permit: permit });
+        };
+        if self.is_exempt_address(remote.ip()) {
+            return Some(ConnectionPlace::Exempt);
+        }
+
+        let has_displaced = self.pending_handshakes.displace_for(remote.ip());
+        has_displaced.then_some(ConnectionPlace::WithinLimit)
     }
 
-    /// Tries to make room for a connection from `remote`, by closing one in its TLS handshake.
-    fn displace_handshake(&self, remote: Option<SocketAddr>) -> bool {
-        remote.is_some_and(|remote| self.pending_handshakes.displace_for(remote.ip()))
+    fn is_exempt_address(&self, address: IpAddr) -> bool {
+        self.server.parameters().connections_override().contains(address)
     }
 
     /// Handles a connection over the limit: rejects it unless it is from another member.
@@ -444,8 +470,10 @@ impl Acceptor {
         let lane = if is_member { HandshakeLane::Member } else { HandshakeLane::Client };
         let accepting = tls.accept(stream, first, HandshakePeer { lane, address, remote_end });
 
+        // The limit must never keep out a member or an exempt address.
+        let is_displaceable = first.is_tls && is_within_limit && !is_member;
         let accepted = match address {
-            Some(address) if first.is_tls && is_within_limit => {
+            Some(address) if is_displaceable && !self.is_exempt_address(address) => {
                 let finished = self.pending_handshakes.run(address, accepting).await;
                 finished.ok_or(CloseReason::Displaced)?
             }

@@ -2,7 +2,8 @@
 //!
 //! An address can send handshakes faster than the server computes them, and close its sockets at once, so that no
 //! firewall counts them. At the limit, a new connection therefore takes the place of the oldest handshake in the longest
-//! queue (longest queue drop). It never displaces one of its own queue, or an overload would let none finish.
+//! queue (longest queue drop). That must leave the queues more equal than before. Otherwise connections could keep
+//! displacing each other, and none would finish.
 
 use parking_lot::Mutex;
 use quire_memory::Tenant;
@@ -11,7 +12,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
 use tokio::sync::oneshot;
 
-/// The handshakes of connections that occupy a place within the connection limit.
+/// The handshakes that other connections may displace.
 #[derive(Default)]
 pub struct PendingHandshakes(Mutex<Queues>);
 
@@ -56,14 +57,15 @@ impl PendingHandshakes {
         Registration { handshakes: self, queue, number }
     }
 
-    /// Ends a handshake in favour of a new connection from `address`. Returns false if no queue is longer than its own.
+    /// Ends a handshake in favour of a new connection from `address`. Returns false unless another queue is longer than
+    /// its own by at least two.
     pub(crate) fn displace_for(&self, address: IpAddr) -> bool {
         let mut queues = self.0.lock();
         let own_queue = queues.by_address.get(&address_queue(Some(address)));
         let own_length = own_queue.map_or(0, BTreeMap::len);
 
         match queues.by_address.values_mut().max_by_key(|queue| queue.len()) {
-            Some(longest) if longest.len() > own_length => {
+            Some(longest) if longest.len() >= own_length + 2 => {
                 longest.pop_first();
                 true
             }
@@ -106,10 +108,12 @@ mod tests {
         assert_eq!(poll_all(), [Poll::Pending; 3]);
 
         assert!(!handshakes.displace_for(flooder));
+        assert!(!handshakes.displace_for(bystander));
         assert!(handshakes.displace_for(newcomer));
+        assert!(!handshakes.displace_for(newcomer), "an address's only handshake keeps its place");
         assert_eq!(poll_all(), [Poll::Pending, Poll::Ready(None), Poll::Pending]);
 
         drop(running);
-        assert!(!handshakes.displace_for(newcomer), "a cancelled handshake has no place to give");
+        assert!(handshakes.0.lock().by_address.values().all(|queue| queue.is_empty()));
     }
 }
