@@ -39,8 +39,8 @@ pub use effect::{
 pub use format_version::FormatVersion;
 pub use index::{IndexEntry, IndexKeys, KEY_COST_MAX, KeyError, KeyGenerator, keys_of, values_of};
 pub use machine::{
-    Documents, JournalContent, KEYS_BY_ID, RANGE_DELETED_SPACES, RESIDENT_SPACES, RowJournal,
-    StoredBytes, UncommittedState, allows_eviction,
+    Documents, EvictionSafety, JournalContent, KEYS_BY_ID, RANGE_DELETED_SPACES, RESIDENT_SPACES,
+    RowJournal, StoredBytes, UncommittedState,
 };
 pub use open::{FORMAT_VERSION, OpenError};
 pub use read::{

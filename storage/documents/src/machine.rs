@@ -15,6 +15,7 @@
 //! data only if it is cached. A debug assertion checks every read.
 
 mod block_merge;
+mod eviction_safety;
 mod journal;
 mod layer_source;
 mod prefetch;
@@ -25,6 +26,7 @@ mod step;
 pub(crate) mod tests;
 mod uncommitted;
 
+pub use eviction_safety::EvictionSafety;
 pub use journal::{JournalContent, RowJournal};
 pub use sizes::StoredBytes;
 pub use uncommitted::UncommittedState;
@@ -73,13 +75,6 @@ const BLOCKING_BYTES_MAX: usize = 1 << 20;
 
 /// The key spaces that applying a log entry depends on. They must stay on the local disk.
 pub const RESIDENT_SPACES: &[Space] = &[space(KeySpace::Meta), space(KeySpace::Sessions)];
-
-/// Returns whether the data outside [`RESIDENT_SPACES`] may be evicted, because no entry that `engine` has yet to apply
-/// needs it. That includes the entries that would be applied again after a crash.
-pub fn allows_eviction(engine: &dyn Engine) -> Result<bool, EngineError> {
-    let key = Key::SelfContainedEntries.encode();
-    Ok(engine.get_durable(space(KeySpace::Meta), &key)?.is_some())
-}
 
 /// The keys that are range-deleted when a collection or index is dropped.
 pub const KEYS_BY_ID: &[KeysById] = &[

@@ -42,4 +42,4 @@ pub use power_cut::copy_power_cut;
 pub use quire_file_hook::{TableFiles, TableRead, TableReader};
 pub use read_restriction::{allow_remote_reads, forbid_remote_reads};
 #[cfg(feature = "rocks")]
-pub use rocks::{LiveSstFiles, MemoryFileSystem, RocksEngine, RocksOptions};
+pub use rocks::{MemoryFileSystem, RocksEngine, RocksOptions};

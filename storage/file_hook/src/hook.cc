@@ -18,7 +18,8 @@ struct Callbacks {
   void* (*open)(void* files, const char* path, Outcome*);
   size_t (*read)(void* reader, uint64_t offset, char* buffer, size_t length, bool is_local_only, bool is_compaction, Outcome*);
   void (*close)(void* reader);
-  void (*notify)(void* files, const char* path, bool is_added, Outcome*);
+  void (*add)(void* files, const char* path, bool is_resident, Outcome*);
+  void (*remove)(void* files, const char* path, Outcome*);
   void (*release)(void* files);
 };
 
@@ -45,9 +46,15 @@ struct Hook {
   Callbacks call;
   std::shared_ptr<void> files;
 
-  IOStatus Notify(const std::string& path, bool is_added) const {
+  IOStatus Add(const std::string& path, Temperature temperature) const {
     Outcome outcome;
-    if (IsTable(path)) call.notify(files.get(), path.c_str(), is_added, &outcome);
+    call.add(files.get(), path.c_str(), temperature == Temperature::kHot, &outcome);
+    return ToStatus(outcome);
+  }
+
+  IOStatus Remove(const std::string& path) const {
+    Outcome outcome;
+    if (IsTable(path)) call.remove(files.get(), path.c_str(), &outcome);
     return ToStatus(outcome);
   }
 };
@@ -73,17 +80,21 @@ class Reader : public FSRandomAccessFile {
 
 class Writer : public FSWritableFileOwnerWrapper {
  public:
-  Writer(std::unique_ptr<FSWritableFile> file, Hook hook, std::string path)
-      : FSWritableFileOwnerWrapper(std::move(file)), hook_(std::move(hook)), path_(std::move(path)) {}
+  Writer(std::unique_ptr<FSWritableFile> file, Hook hook, std::string path, Temperature temperature)
+      : FSWritableFileOwnerWrapper(std::move(file)),
+        hook_(std::move(hook)),
+        path_(std::move(path)),
+        temperature_(temperature) {}
 
   IOStatus Close(const IOOptions& options, IODebugContext* debug) override {
     IOStatus status = FSWritableFileOwnerWrapper::Close(options, debug);
-    return status.ok() ? hook_.Notify(path_, true) : status;
+    return status.ok() ? hook_.Add(path_, temperature_) : status;
   }
 
  private:
   Hook hook_;
   std::string path_;
+  Temperature temperature_;
 };
 
 class HookedFileSystem : public FileSystemWrapper {
@@ -107,14 +118,14 @@ class HookedFileSystem : public FileSystemWrapper {
 
   IOStatus NewWritableFile(const std::string& path, const FileOptions& options, std::unique_ptr<FSWritableFile>* file,
                            IODebugContext* debug) override {
-    IOStatus status = hook_.Notify(path, false);
+    IOStatus status = hook_.Remove(path);
     if (status.ok()) status = target()->NewWritableFile(path, options, file, debug);
-    if (status.ok() && IsTable(path)) *file = std::make_unique<Writer>(std::move(*file), hook_, path);
+    if (status.ok() && IsTable(path)) *file = std::make_unique<Writer>(std::move(*file), hook_, path, options.temperature);
     return status;
   }
 
   IOStatus DeleteFile(const std::string& path, const IOOptions& options, IODebugContext* debug) override {
-    IOStatus status = hook_.Notify(path, false);
+    IOStatus status = hook_.Remove(path);
     return status.ok() ? target()->DeleteFile(path, options, debug) : status;
   }
 

@@ -29,12 +29,17 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use std::sync::Arc;
 
+/// The option for a column family whose SST files must stay on the local disk. A file's temperature is all that RocksDB
+/// tells the file system about its column family.
+pub const RESIDENT_FAMILY: &str = "default_write_temperature=kHot";
+
 /// The table files of one store. RocksDB writes and deletes them itself.
 pub trait TableFiles: Send + Sync {
     fn open(&self, path: &Path) -> io::Result<Box<dyn TableReader>>;
 
-    /// Called when a file is complete, before the manifest names it.
-    fn add(&self, path: &Path) -> io::Result<()>;
+    /// Called when a file is complete, before the manifest names it. It `is_resident` if its column family has
+    /// the option [`RESIDENT_FAMILY`].
+    fn add(&self, path: &Path, is_resident: bool) -> io::Result<()>;
 
     /// Called before a file is deleted or created.
     fn remove(&self, path: &Path) -> io::Result<()>;
@@ -73,7 +78,8 @@ struct Callbacks {
     open: unsafe extern "C" fn(&Files, *const c_char, &mut Outcome) -> Option<Box<Reader>>,
     read: unsafe extern "C" fn(&Reader, u64, *mut u8, usize, bool, bool, &mut Outcome) -> usize,
     close: extern "C" fn(Box<Reader>),
-    notify: unsafe extern "C" fn(&Files, *const c_char, bool, &mut Outcome),
+    add: unsafe extern "C" fn(&Files, *const c_char, bool, &mut Outcome),
+    remove: unsafe extern "C" fn(&Files, *const c_char, &mut Outcome),
     release: extern "C" fn(Box<Files>),
 }
 
@@ -83,7 +89,7 @@ unsafe extern "C" {
 }
 
 pub fn environment(files: Arc<dyn TableFiles>) -> rocksdb::Env {
-    let callbacks = Callbacks { open, read, close: release, notify, release };
+    let callbacks = Callbacks { open, read, close: release, add, remove, release };
     // SAFETY: C++ takes the box, and returns a new environment that has no other owner.
     unsafe {
         rocksdb::Env::from_raw(quire_hooked_env(Box::into_raw(Box::new(files)).cast(), callbacks))
@@ -117,15 +123,21 @@ unsafe extern "C" fn open(
     infallible(|| outcome.record(files.open(path)).map(wrap))
 }
 
-unsafe extern "C" fn notify(
+unsafe extern "C" fn add(
     files: &Files,
     path: *const c_char,
-    is_added: bool,
+    is_resident: bool,
     outcome: &mut Outcome,
 ) {
     // SAFETY: `path` is the `c_str()` of a string that outlives this call.
     let path = to_path(unsafe { CStr::from_ptr(path) });
-    infallible(|| outcome.record(if is_added { files.add(path) } else { files.remove(path) }));
+    infallible(|| outcome.record(files.add(path, is_resident)));
+}
+
+unsafe extern "C" fn remove(files: &Files, path: *const c_char, outcome: &mut Outcome) {
+    // SAFETY: `path` is the `c_str()` of a string that outlives this call.
+    let path = to_path(unsafe { CStr::from_ptr(path) });
+    infallible(|| outcome.record(files.remove(path)));
 }
 
 unsafe extern "C" fn read(

@@ -15,7 +15,7 @@ use crate::objects::{CHUNK_BYTES, TableObjects};
 use crate::records::{TEMPORARY_EXTENSION, corrupt, if_exists};
 use parking_lot::{Mutex, RwLock};
 use quire_engine::{TableFiles, TableRead, TableReader};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
@@ -73,7 +73,7 @@ impl TableCache {
         for entry in fs::read_dir(directory)? {
             let path = entry?.path();
             if is_table(&path) {
-                cache.add(&path)?;
+                cache.add(&path, false)?;
             } else if is_leftover(&path) {
                 fs::remove_file(path)?;
             }
@@ -158,11 +158,16 @@ impl TableCache {
         if_exists(fs::read(self.directory.join(name.trim_end())))
     }
 
-    /// Downloads the evicted parts of the given files.
-    pub(crate) fn download(&self, paths: &BTreeSet<PathBuf>) -> io::Result<()> {
-        for path in paths {
-            let table = self.tables.read().get(path).cloned();
-            if let Some(table) = table.filter(|table| table.evicted_bytes() > 0) {
+    /// Exempts files that existed before RocksDB was opened from eviction. RocksDB marks later ones as it adds them.
+    pub(crate) fn mark_resident(&self, paths: &[PathBuf]) {
+        let tables = self.tables.read();
+        paths.iter().filter_map(|path| tables.get(path)).for_each(|table| table.mark_resident());
+    }
+
+    /// Downloads the resident files of a store that was created from a checkpoint.
+    pub(crate) fn download_resident(&self) -> io::Result<()> {
+        for table in self.tables() {
+            if table.is_resident() && table.evicted_bytes() > 0 {
                 table.download_all()?;
             }
         }
@@ -171,14 +176,14 @@ impl TableCache {
 
     /// Evicts chunks with the CLOCK algorithm until the table files use at most `capacity` bytes.
     ///
-    /// Only uploaded files are evicted, and among SST files only the listed ones, because a new file may belong to a
-    /// resident key space. The others count for at most half of the capacity, so an upload backlog exceeds the limit
-    /// instead of emptying the cache.
-    pub fn evict(&self, capacity: usize, sst_files: &BTreeSet<PathBuf>) -> io::Result<()> {
+    /// The resident files, and those that are not uploaded yet, are never evicted. They count for
+    /// at most half of the capacity, so an upload backlog exceeds the limit instead of emptying the
+    /// cache.
+    pub fn evict(&self, capacity: usize) -> io::Result<()> {
         let mut evictable = Vec::new();
         let mut kept_bytes = 0;
-        for (path, table) in self.tables.read().iter() {
-            if table.is_uploaded() && (is_blob_file(path) || sst_files.contains(path)) {
+        for table in self.tables.read().values() {
+            if table.is_uploaded() && !table.is_resident() {
                 evictable.push(table.clone());
             } else {
                 kept_bytes += table.local_bytes();
@@ -206,12 +211,7 @@ impl TableCache {
 }
 
 fn is_table(path: &Path) -> bool {
-    path.extension().is_some_and(|extension| extension == "sst") || is_blob_file(path)
-}
-
-/// Resident key spaces have no blob files.
-fn is_blob_file(path: &Path) -> bool {
-    path.extension().is_some_and(|extension| extension == "blob")
+    path.extension().is_some_and(|extension| extension == "sst" || extension == "blob")
 }
 
 /// Returns whether `path` is a temporary file, or the `.stub` file of a table that no longer
@@ -295,10 +295,13 @@ impl TableFiles for TableCache {
         Ok(Box::new(OpenTable { table, file, first_read: Once::new() }))
     }
 
-    fn add(&self, path: &Path) -> io::Result<()> {
+    fn add(&self, path: &Path, is_resident: bool) -> io::Result<()> {
         // The file may be gone already: RocksDB can delete a failed compaction's output while the
         // file is still open.
         if let Some(table) = if_exists(CachedTable::load(path, self.objects.clone()))? {
+            if is_resident {
+                table.mark_resident();
+            }
             self.tables.write().entry(path.to_owned()).or_insert(Arc::new(table));
         }
         Ok(())

@@ -112,6 +112,7 @@ impl TieredStore {
 
         options.table_files = Some(cache.clone());
         let rocks = Arc::new(RocksEngine::open(options).map_err(io::Error::other)?);
+        cache.mark_resident(&rocks.resident_files().map_err(io::Error::other)?);
 
         let files = Arc::new(StoreFiles { cache, registration: Mutex::default() });
         Ok(TieredStore { path, rocks, files })

@@ -229,9 +229,7 @@ impl Tiering {
         }
 
         let store = self.engine()?.prepare_replacement(Some(&report))?;
-
-        let live = store.rocks.live_sst_files().map_err(io::Error::other)?;
-        store.files.cache.download(&live.resident)?;
+        store.files.cache.download_resident()?;
 
         // Reject a checkpoint that was taken before eviction was allowed, or while the leader
         // itself was still receiving a snapshot.

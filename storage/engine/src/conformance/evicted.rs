@@ -5,7 +5,7 @@ use crate::{Engine, RocksEngine, RocksOptions, TableFiles, TableRead, TableReade
 use parking_lot::Mutex;
 use quire_tiering::{Holder, TableCache, TableObjects};
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 pub(super) fn open(options: &RocksOptions) -> Arc<dyn Engine> {
@@ -35,15 +35,11 @@ struct Evicting(Arc<(TableCache, Mutex<Holder>)>);
 
 impl TableFiles for Evicting {
     fn open(&self, path: &Path) -> io::Result<Box<dyn TableReader>> {
-        Ok(Box::new(EvictingReader {
-            files: self.clone(),
-            path: path.to_owned(),
-            reader: self.0.0.open(path)?,
-        }))
+        Ok(Box::new(EvictingReader(self.clone(), self.0.0.open(path)?)))
     }
 
-    fn add(&self, path: &Path) -> io::Result<()> {
-        self.0.0.add(path)
+    fn add(&self, path: &Path, is_resident: bool) -> io::Result<()> {
+        self.0.0.add(path, is_resident)
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
@@ -55,20 +51,16 @@ impl TableFiles for Evicting {
     }
 }
 
-struct EvictingReader {
-    files: Evicting,
-    path: PathBuf,
-    reader: Box<dyn TableReader>,
-}
+struct EvictingReader(Evicting, Box<dyn TableReader>);
 
 impl TableReader for EvictingReader {
     fn read(&self, offset: u64, buffer: &mut [u8], kind: TableRead) -> io::Result<usize> {
-        let (cache, holder) = &*self.files.0;
+        let (cache, holder) = &*self.0.0;
         // The read that follows a miss may use what it has downloaded.
         if kind != TableRead::Normal {
             cache.upload(&mut holder.lock(), None)?;
-            cache.evict(0, &[self.path.clone()].into())?;
+            cache.evict(0)?;
         }
-        self.reader.read(offset, buffer, kind)
+        self.1.read(offset, buffer, kind)
     }
 }

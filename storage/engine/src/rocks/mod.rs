@@ -41,7 +41,6 @@ use rocksdb::{
     Cache, ColumnFamily, ColumnFamilyDescriptor, DB, FlushOptions, ReadOptions, ReadTier,
     WriteBatch, WriteOptions,
 };
-use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -116,32 +115,13 @@ impl RocksEngine {
         Ok(RocksEngine { store: Arc::new(store) })
     }
 
-    /// Returns the SST files of the current version. The output of a running flush or compaction is not among them.
-    pub fn live_sst_files(&self) -> EngineResult<LiveSstFiles> {
-        let RocksOptions { path, spaces, resident_spaces, .. } = &self.store.options;
-        let is_resident = |name: &str| {
-            resident_spaces.iter().any(|space| spaces.get(usize::from(space.0)) == Some(&name))
-        };
-
-        let mut live = LiveSstFiles::default();
-        for file in self.store.db.live_files().map_err(to_engine_error)? {
-            let file_path = path.join(file.name.trim_start_matches('/'));
-            if is_resident(&file.column_family_name) {
-                live.resident.insert(file_path);
-            } else {
-                live.evictable.insert(file_path);
-            }
-        }
-        Ok(live)
+    /// Returns the paths of the current table files of [`RocksOptions::resident_spaces`].
+    pub fn resident_files(&self) -> EngineResult<Vec<PathBuf>> {
+        let options = &self.store.options;
+        let files = self.store.db.live_files().map_err(to_engine_error)?;
+        let resident = files.iter().filter(|file| options.is_resident(&file.column_family_name));
+        Ok(resident.map(|file| options.path.join(file.name.trim_start_matches('/'))).collect())
     }
-}
-
-/// The paths of a store's SST files.
-#[derive(Debug, Default)]
-pub struct LiveSstFiles {
-    /// The files of [`RocksOptions::resident_spaces`].
-    pub resident: BTreeSet<PathBuf>,
-    pub evictable: BTreeSet<PathBuf>,
 }
 
 /// Returns one column family descriptor per key space, plus one for the mandatory `default` family,

@@ -111,6 +111,12 @@ impl RocksOptions {
     pub(super) fn cache_capacity(&self) -> usize {
         self.cache_bytes - self.cache_bytes / 8
     }
+
+    /// Returns whether the named key space is one of [`RocksOptions::resident_spaces`].
+    pub(super) fn is_resident(&self, name: &str) -> bool {
+        let name_of = |space: &Space| self.spaces.get(usize::from(space.0));
+        self.resident_spaces.iter().any(|space| name_of(space) == Some(&name))
+    }
 }
 
 /// Returns the number of RocksDB background threads. The minimum of two lets flushes and

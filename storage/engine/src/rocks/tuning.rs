@@ -175,6 +175,9 @@ pub(super) fn space(
     if options.hot_key_spaces.contains(&name) {
         space = space.get_options_from_string(MEMTABLE_INSERT_HINTS)?;
     }
+    if options.table_files.is_some() && options.is_resident(name) {
+        space = space.get_options_from_string(quire_file_hook::RESIDENT_FAMILY)?;
+    }
     if options.large_value_spaces.contains(&name) {
         space = blob_files::enable(space, cache)?;
     }

@@ -77,6 +77,8 @@ pub(crate) struct CachedTable {
     metadata_start: AtomicUsize,
     /// Whether eviction must skip this file, because it is being downloaded in full.
     is_pinned: AtomicBool,
+    /// Whether the file belongs to a key space that is never evicted.
+    is_resident: AtomicBool,
     /// Whether the file's copy in the bucket was found to be missing or corrupt.
     is_damaged: AtomicBool,
 }
@@ -113,6 +115,7 @@ impl CachedTable {
             local_bytes: AtomicUsize::new(0),
             metadata_start: AtomicUsize::new(chunk_count.saturating_sub(1)),
             is_pinned: AtomicBool::new(false),
+            is_resident: AtomicBool::new(false),
             is_damaged: AtomicBool::new(false),
         };
 
@@ -175,6 +178,14 @@ impl CachedTable {
     /// Records that everything from `chunk` to the end of the file is index, filter or footer.
     pub fn extend_metadata_to(&self, chunk: usize) {
         self.metadata_start.fetch_min(chunk, SeqCst);
+    }
+
+    pub fn is_resident(&self) -> bool {
+        self.is_resident.load(SeqCst)
+    }
+
+    pub fn mark_resident(&self) {
+        self.is_resident.store(true, SeqCst);
     }
 
     pub fn is_damaged(&self) -> bool {

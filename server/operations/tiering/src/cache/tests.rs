@@ -26,23 +26,15 @@ impl Fixture {
         let bucket = MemoryBucket::default();
         let objects = Arc::new(TableObjects::new(Arc::new(bucket.clone()), 64 << 20));
         let cache = TableCache::load(directory.path(), objects).unwrap();
-        let files = BTreeSet::from([directory.path().join("1.sst")]);
-        cache.evict(0, &files).unwrap();
+        cache.evict(0).unwrap();
         assert_eq!(cache.tables()[0].local_bytes(), FILE_BYTES, "not uploaded yet");
 
         let mut holder = Holder::register(&bucket, 1, 1, 0).unwrap();
         cache.upload(&mut holder, None).unwrap();
-        cache.evict(0, &BTreeSet::new()).unwrap();
-        assert_eq!(cache.tables()[0].local_bytes(), FILE_BYTES, "the key space is unknown");
-
-        cache.evict(0, &files).unwrap();
+        cache.evict(0).unwrap();
         assert!(cache.tables()[0].open().unwrap().metadata().unwrap().blocks() < 64);
 
         Fixture { directory, bucket, cache, content }
-    }
-
-    fn evict(&self, capacity: usize) {
-        self.cache.evict(capacity, &[self.directory.path().join("1.sst")].into()).unwrap();
     }
 
     fn table(&self) -> Arc<CachedTable> {
@@ -104,9 +96,19 @@ fn hot_chunks_survive_cold_reads() {
     for chunk in (2..190).step_by(2) {
         fixture.read(chunk * CHUNK_BYTES, TableRead::Normal).unwrap();
         fixture.read(0, TableRead::LocalOnly).unwrap();
-        fixture.evict(10 * CHUNK_BYTES);
+        fixture.cache.evict(10 * CHUNK_BYTES).unwrap();
         assert!(fixture.table().local_bytes() <= 10 * CHUNK_BYTES);
     }
+}
+
+#[test]
+fn resident_file_is_downloaded_and_never_evicted() {
+    let fixture = Fixture::evicted();
+    fixture.cache.mark_resident(&[fixture.directory.path().join("1.sst")]);
+    fixture.cache.download_resident().unwrap();
+
+    fixture.cache.evict(0).unwrap();
+    assert_eq!(fixture.table().local_bytes(), FILE_BYTES);
 }
 
 #[test]
@@ -135,7 +137,7 @@ fn reads_never_see_a_hole() {
             }
         });
         while !reader.is_finished() {
-            fixture.evict(0);
+            fixture.cache.evict(0).unwrap();
         }
     });
 }

@@ -7,7 +7,7 @@ use crate::identity::BINDING_FILE;
 use crate::liveness::{HolderReport, collect_garbage, reporting_nodes};
 use crate::objects::is_outage;
 use crate::records::sync_parent;
-use quire_documents::allows_eviction;
+use quire_documents::EvictionSafety;
 use quire_engine::{CompactionBacklog, Engine};
 use quire_tasks::{Next, Task, TaskSupervisor};
 use std::sync::Arc;
@@ -183,20 +183,22 @@ impl Tiering {
     /// Evicts data beyond `capacity`, unless applying the log might need it.
     fn shrink_cache(&self, capacity: usize, set: &dyn SetControl) -> io::Result<()> {
         let TieredStore { rocks, files, .. } = self.engine()?.store();
-        if set.is_restoring() || allows_eviction(&*rocks).map_err(io::Error::other)? {
-            let live = rocks.live_sst_files().map_err(io::Error::other)?;
-            return files.cache.evict(capacity, &live.evictable);
+        if set.is_restoring() {
+            return files.cache.evict(capacity);
         }
 
-        if files.cache.local_bytes() > capacity {
-            self.eviction_warning.call_once(|| {
+        match EvictionSafety::of(&*rocks).map_err(io::Error::other)? {
+            EvictionSafety::Safe => files.cache.evict(capacity)?,
+            EvictionSafety::SafeAfterFlush => rocks.flush().map_err(io::Error::other)?,
+            EvictionSafety::Unsafe if files.cache.local_bytes() <= capacity => {}
+            EvictionSafety::Unsafe => self.eviction_warning.call_once(|| {
                 tracing::warn!(
                     target: "STORAGE",
                     id = 7_600_013,
-                    "The cache exceeds its size, because eviction begins only after a member with \
-                     --bucketUrl has been primary. Restart the primary with that option"
+                    "The cache exceeds its size until this member has caught up with a primary \
+                     that uses --bucketUrl"
                 );
-            });
+            }),
         }
         Ok(())
     }

@@ -3,7 +3,7 @@
 use super::named_snapshots::{drop_snapshot, save, then};
 use super::time_series::{delete_measurement, measured, series};
 use super::*;
-use crate::{PriorVersion, RESIDENT_SPACES, allows_eviction, indexed_fields};
+use crate::{EvictionSafety, PriorVersion, RESIDENT_SPACES, indexed_fields};
 use proptest::prelude::*;
 use quire_bson::DateTime;
 use quire_engine::{CacheMiss, EngineResult, EngineStats, EntryVisitor, check_may_wait};
@@ -163,14 +163,14 @@ fn planted_read_during_apply_is_caught() {
 fn eviction_is_allowed_once_a_crash_cannot_replay_earlier_entries() {
     let (engine, documents) = applied(vec![create(COLLECTION, "c", Layout::ById)]);
     engine.flush().unwrap();
-    assert!(!documents.requires_self_contained_entries());
+    assert_eq!(EvictionSafety::of(&*engine).unwrap(), EvictionSafety::Unsafe);
 
     then(&documents, vec![Effect::RequireSelfContainedEntries]);
     assert!(documents.requires_self_contained_entries());
-    assert!(!allows_eviction(&*engine).unwrap());
+    assert_eq!(EvictionSafety::of(&*engine).unwrap(), EvictionSafety::SafeAfterFlush);
 
     engine.flush().unwrap();
-    assert!(allows_eviction(&*engine).unwrap());
+    assert_eq!(EvictionSafety::of(&*engine).unwrap(), EvictionSafety::Safe);
     let restarted = Documents::open(Arc::new(engine.after_crash(0))).unwrap();
     assert!(restarted.requires_self_contained_entries());
 }

@@ -358,6 +358,8 @@ fn prefetch_crosses_a_cold_run() {
 #[derive(Clone, Default)]
 struct RemoteFiles {
     during_download: Arc<OnceLock<Box<dyn Fn() + Send + Sync>>>,
+    /// Whether each new file is resident.
+    added: Arc<parking_lot::Mutex<Vec<bool>>>,
 }
 
 struct RemoteFile {
@@ -370,7 +372,8 @@ impl TableFiles for RemoteFiles {
         Ok(Box::new(RemoteFile { files: self.clone(), content: File::open(path)? }))
     }
 
-    fn add(&self, _: &Path) -> io::Result<()> {
+    fn add(&self, _: &Path, is_resident: bool) -> io::Result<()> {
+        self.added.lock().push(is_resident);
         Ok(())
     }
 
@@ -413,6 +416,29 @@ fn engine_with_unopened_files(files: &RemoteFiles, spaces: &[Space]) -> (RocksEn
 
     options.table_files = Some(Arc::new(files.clone()));
     (RocksEngine::open(options).unwrap(), directory)
+}
+
+#[test]
+fn output_of_flushes_and_compactions_is_marked_as_resident() {
+    let directory = tempfile::tempdir().unwrap();
+    let files = RemoteFiles::default();
+    let mut options = RocksOptions::data(directory.path(), &["resident", "evictable"]);
+    options.resident_spaces = &[Space(0)];
+    options.table_files = Some(Arc::new(files.clone()));
+    let engine = RocksEngine::open(options).unwrap();
+
+    for (space, is_resident) in [(Space(0), true), (Space(1), false)] {
+        for value in 0..2 {
+            let mut batch = Batch::new();
+            batch.put(space, &key(0), &[value]);
+            engine.write(&batch, Durability::Synced).unwrap();
+        }
+        engine.compact(space, KeyRange::ALL).unwrap();
+
+        let added = std::mem::take(&mut *files.added.lock());
+        assert!(added.len() >= 3, "two flushes and a compaction: {added:?}");
+        assert!(!added.contains(&!is_resident), "{added:?}");
+    }
 }
 
 #[test]
