@@ -47,6 +47,7 @@ const REVIEWED: &[(&str, usize, &str)] = &[
     ("server/network/peers/src/incoming.rs", 1, "heartbeat connections"),
     ("server/network/peers/src/links.rs", 2, "the link to a member; the report that it has died"),
     ("server/network/peers/src/outgoing.rs", 1, "heartbeat connections"),
+    ("server/network/transport/src/tls/handshake_pool.rs", 2, "the TLS handshake of a connection, which awaits it"),
 
     // The infrastructure on which the tasks themselves depend.
     ("server/daemon/src/serve.rs", 3, "signal handlers, which run before and after the supervisor"),
