@@ -468,7 +468,8 @@ impl Acceptor {
         let address = client.remote.map(|remote| remote.ip());
         let is_member = self.is_member_address(client.remote);
         let lane = if is_member { HandshakeLane::Member } else { HandshakeLane::Client };
-        let accepting = tls.accept(stream, first, HandshakePeer { lane, address, remote_end });
+        let peer = HandshakePeer { lane, address, remote_end, memory: client.memory.clone() };
+        let accepting = tls.accept(stream, first, peer);
 
         // The limit must never keep out a member or an exempt address.
         let is_displaceable = first.is_tls && is_within_limit && !is_member;

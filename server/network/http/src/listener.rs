@@ -208,6 +208,8 @@ async fn detect_tls_and_serve(
                 lane: HandshakeLane::Http,
                 address: Some(remote.ip()),
                 remote_end: remote_end.clone(),
+                // The number of connections bounds their memory.
+                memory: Default::default(),
             };
             if let Ok(encrypted) = tls.accept_http(stream, peer, limits.request_timeout).await {
                 serve_connection(encrypted, ends, remote_end, source, limits).await;

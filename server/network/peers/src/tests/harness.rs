@@ -134,7 +134,12 @@ async fn serve(stream: TcpStream, links: Arc<PeerLinks>, tls: Option<Arc<TlsCont
     let caller = stream.peer_addr().ok().map(|remote| remote.ip());
     let mut socket = SharedSocket::from(stream);
     let remote_end = socket.remote_end();
-    let peer = HandshakePeer { lane: HandshakeLane::Member, address: caller, remote_end };
+    let peer = HandshakePeer {
+        lane: HandshakeLane::Member,
+        address: caller,
+        remote_end,
+        memory: Default::default(),
+    };
     let Ok(first) = FirstBytes::read(&mut socket).await else { return };
     let (mut stream, first) = match &tls {
         None => (MaybeTlsStream::Plain(socket), first),

@@ -6,7 +6,7 @@
 //! Each step of a handshake needs a permit of its [`HandshakeLane`], for which source addresses take turns. The pool has
 //! more threads than permits, so a new handshake joins its queue at once, whatever the others are computing.
 
-use quire_memory::{FairSemaphore, PermitDuration, Tenant};
+use quire_memory::{FairSemaphore, MemoryAccount, PermitDuration, Tenant};
 use quire_request::client::RemoteEnd;
 use quire_tasks::cpu_stalls;
 use std::future::poll_fn;
@@ -39,6 +39,8 @@ pub struct HandshakePeer {
     /// `None` for a Unix socket.
     pub address: Option<IpAddr>,
     pub remote_end: Arc<dyn RemoteEnd>,
+    /// The connection's account, which is charged what the TLS library allocates.
+    pub memory: MemoryAccount,
 }
 
 pub(super) struct HandshakePool {
@@ -124,7 +126,7 @@ async fn run_steps<T>(
         if has_waited_long && peer.remote_end.has_hung_up() {
             return Poll::Ready(Err(io::ErrorKind::UnexpectedEof.into()));
         }
-        handshake.as_mut().poll(cx)
+        peer.memory.enter(|| handshake.as_mut().poll(cx))
     })
     .await
 }

@@ -24,7 +24,12 @@ impl RemoteEnd for FixedEnd {
 }
 
 pub(in crate::tls) fn peer(lane: HandshakeLane, address: Option<IpAddr>) -> HandshakePeer {
-    HandshakePeer { lane, address, remote_end: Arc::new(FixedEnd { has_hung_up: false }) }
+    HandshakePeer {
+        lane,
+        address,
+        remote_end: Arc::new(FixedEnd { has_hung_up: false }),
+        memory: Default::default(),
+    }
 }
 
 /// A pool with one permit for clients, and the order in which its steps have run.
