@@ -30,7 +30,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 /// The option for a column family whose SST files must stay on the local disk. A file's temperature is all that RocksDB
-/// tells the file system about its column family.
+/// passes to the file system about its column family.
 pub const RESIDENT_FAMILY: &str = "default_write_temperature=kHot";
 
 /// The table files of one store. RocksDB writes and deletes them itself.
