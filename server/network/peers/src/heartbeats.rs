@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 use tokio::runtime::{Builder, Handle, Runtime};
-use tokio::task::{AbortHandle, JoinHandle};
+use tokio_util::task::AbortOnDropHandle;
 
 /// A thread dedicated to heartbeat links. It never waits for disk I/O.
 pub(crate) struct HeartbeatThread {
@@ -49,9 +49,8 @@ impl HeartbeatThread {
     pub(crate) fn spawn<T: Send + 'static>(
         &self,
         work: impl Future<Output = T> + Send + 'static,
-    ) -> AbortOnDropTask<T> {
-        let task = self.handle().spawn(work);
-        AbortOnDropTask { abort: task.abort_handle(), task }
+    ) -> AbortOnDropHandle<T> {
+        AbortOnDropHandle::new(self.handle().spawn(work))
     }
 }
 
@@ -62,18 +61,6 @@ impl Drop for HeartbeatThread {
             // dropping thread may not be allowed to block.
             runtime.shutdown_background();
         }
-    }
-}
-
-/// A task handle that aborts the task when dropped.
-pub(crate) struct AbortOnDropTask<T> {
-    pub(crate) task: JoinHandle<T>,
-    abort: AbortHandle,
-}
-
-impl<T> Drop for AbortOnDropTask<T> {
-    fn drop(&mut self) {
-        self.abort.abort();
     }
 }
 

@@ -177,14 +177,14 @@ impl LinksShared {
         (Opening { node, host, .. }, trust): (Opening, PeerTrust),
     ) {
         let shared = self.clone();
-        let mut served = self.heartbeat_thread.spawn(async move {
+        let served = self.heartbeat_thread.spawn(async move {
             let _before = stream.move_to_current_runtime()?;
             let (from, superseded) = ((node, &host[..], trust), Notify::new());
             let attend = |member: &dyn LocalMember| member.schedule_processing();
             shared.receive(&mut stream, frames, from, (&superseded, attend)).await;
             Ok::<(), io::Error>(())
         });
-        if let Ok(Err(error)) = (&mut served.task).await {
+        if let Ok(Err(error)) = served.await {
             tracing::warn!(
                 target: "NETWORK",
                 id = 7_100_091,
