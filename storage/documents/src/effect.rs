@@ -365,7 +365,7 @@ impl Effect {
     }
 
     /// Returns whether this change frees disk space, or is a small change that accompanies a
-    /// deletion.
+    /// deletion or allows eviction.
     pub fn frees_space(&self) -> bool {
         matches!(
             self,
@@ -379,6 +379,7 @@ impl Effect {
                 | Effect::DropSnapshot { .. }
                 | Effect::PriorVersion(_)
                 | Effect::LayerContents(_)
+                | Effect::RequireSelfContainedEntries
         )
     }
 

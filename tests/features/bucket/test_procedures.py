@@ -15,18 +15,20 @@ from harness.buckets import (
     assert_filled,
     assert_nothing_missing_or_leaked,
     disk_bytes,
+    document,
     fill,
     flags,
     needed_objects,
     settle,
     status,
 )
+from harness.disks import fill_disk, is_out_of_disk_space, small_disk
 from harness.replica_set import ReplicaSet
 from harness.server import TEST_COMMANDS, Server
 from harness.shop import application
 from harness.waiting import eventually
 
-SEEDED, LEFT = 7600006, 7600002
+SEEDED, LEFT, DISK_FULL = 7600006, 7600002, 7100010
 
 
 def latest_report(s3, url) -> bytes:
@@ -90,6 +92,31 @@ def test_new_member_starts_without_a_copy(s3, url):
         removed.kill()
         assert_nothing_missing_or_leaked(s3, url, [kept])
         assert_filled(client)
+
+
+@pytest.mark.parametrize("free_megabytes", [30, 10], ids=["deletes allowed", "no writes allowed"])
+def test_turning_on_frees_the_disk_of_a_full_primary(url, tmp_path, free_megabytes):
+    count = 5 * COUNT
+    with small_disk(tmp_path) as directory, ReplicaSet() as cluster:
+        small, other = cluster.server(directory=directory), cluster.server()
+        cluster.initiate([small, other])
+        cluster.reconfigure(lambda old: [old[0], old[1] | {"priority": 0}])
+        eventually(lambda: cluster.primary() is small, "the only electable member to be primary")
+        client = cluster.direct(small)
+        client.shop.items.insert_many(map(document, range(count)))
+        client.admin.command("fsync")
+        fill_disk(tmp_path / "ballast", free_megabytes << 20)
+        eventually(lambda: is_out_of_disk_space(client), "OutOfDiskSpace")
+
+        # The member is elected only after it has noticed that its disk is full.
+        other.kill()
+        small.kill()
+        small.lines.clear()
+        small.start(*flags(url)[:-1]).wait_for_log(DISK_FULL, 120)
+        other.start()
+
+        eventually(lambda: not is_out_of_disk_space(client), "eviction to free the disk")
+        assert list(client.shop.items.find()) == [document(n) for n in range(count)]
 
 
 def test_turn_on_and_off_member_by_member(s3, url):

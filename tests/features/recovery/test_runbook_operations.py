@@ -15,6 +15,7 @@ from pymongo import MongoClient
 from pymongo.errors import OperationFailure
 from runbook import executes
 
+from harness.disks import fill_disk, is_out_of_disk_space, small_disk
 from harness.programs import reserve_port
 from harness.replica_set import ReplicaSet
 from harness.security import KEY, ROOT, SYSTEM
@@ -206,33 +207,16 @@ def test_member_is_opened_without_its_set(cluster: ReplicaSet) -> None:
 
 @executes("Disk full")
 def test_full_primary_steps_down_and_catches_up(cluster: ReplicaSet, tmp_path: Path) -> None:
-    if subprocess.run(
-        ["mount", "-t", "tmpfs", "-o", "size=400m", "tmpfs", tmp_path], capture_output=True
-    ).returncode:
-        pytest.skip("mounting a file system is not permitted")
-    try:
-        (tmp_path / "db").mkdir()
-        small = cluster.server(directory=str(tmp_path / "db"))
+    with small_disk(tmp_path) as directory:
+        small = cluster.server(directory=directory)
         replace(cluster, cluster.secondaries()[0], small)
         eventually(
             lambda: cluster.direct(small).admin.command("replSetStepUp"), "the member to be elected"
         )
         cluster.wait_until_healthy()
-        with (tmp_path / "ballast").open("wb") as ballast:
-            # In small steps, because the server allocates and frees space at the same time.
-            size, step = 0, 1 << 20
-            while shutil.disk_usage(tmp_path).free > 30 << 20:
-                os.posix_fallocate(ballast.fileno(), size, step)
-                size += step
+        fill_disk(tmp_path / "ballast", 30 << 20)
 
-        def rejects_writes() -> bool:
-            try:
-                cluster.direct(small).shop.marks.insert_one({})
-            except OperationFailure as error:
-                return error.code == 14031
-            return False
-
-        eventually(rejects_writes, "OutOfDiskSpace")
+        eventually(lambda: is_out_of_disk_space(cluster.direct(small)), "OutOfDiskSpace")
         assert cluster.direct(small).shop.bulk.find_one()
         step_down(cluster)
         cluster.direct(cluster.primary()).shop.marks.insert_one({})
@@ -241,8 +225,6 @@ def test_full_primary_steps_down_and_catches_up(cluster: ReplicaSet, tmp_path: P
             "insert", "marks", documents=[{}], writeConcern={"w": 3}
         )
         replace(cluster, small, cluster.server())
-    finally:
-        subprocess.run(["umount", "--lazy", tmp_path], check=True)
 
 
 @executes("Change or reset a password")

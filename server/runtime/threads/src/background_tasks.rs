@@ -6,7 +6,6 @@ use crate::database_tasks::DatabaseTasks;
 use parking_lot::Mutex;
 use quire_bson::doc;
 use quire_compat::parameters::Parameters;
-use quire_documents::Effect;
 use quire_execution::{DiskSpaceLevel, WRITE_THROTTLE_INTERVAL};
 use quire_request::compute_pool::{BackgroundSupervisor, ComputeFuture};
 use quire_request::host::DiskSpace;
@@ -183,7 +182,7 @@ async fn throttle_writes(server: Arc<Server>) -> RoundResult {
 async fn allow_eviction(server: Arc<Server>) -> RoundResult {
     let group = server.groups().replicated();
     if server.groups().accepts_writes() && !group.documents.requires_self_contained_entries() {
-        group.sequencer.append(vec![Effect::RequireSelfContainedEntries]).await?;
+        group.sequencer.require_self_contained_entries().await?;
     }
     Ok(Next::After(EVICTION_CHECK_EVERY))
 }

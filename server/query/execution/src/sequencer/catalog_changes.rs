@@ -5,6 +5,7 @@
 
 use super::catalog_turns::CatalogTurn;
 use super::rejection::lost;
+use super::state_guard::StateGuard;
 use super::{LogShare, ProposalPace, Sequencer};
 use crate::catalog_check::{ReplacedEntries, check_catalog_change};
 use crate::catalog_recorder::note_proposal;
@@ -171,12 +172,27 @@ impl Sequencer {
 
     /// Proposes changes that need no conflict checks to the Raft log, and waits for the commit.
     pub async fn append(&self, effects: Vec<Effect>) -> Result<()> {
+        self.append_under(Sequencer::lock_for_writes, effects).await
+    }
+
+    /// Logs [`Effect::RequireSelfContainedEntries`], and waits for the commit. A full disk does not prevent
+    /// it, because the entry allows eviction, which frees space.
+    pub async fn require_self_contained_entries(&self) -> Result<()> {
+        let effects = vec![Effect::RequireSelfContainedEntries];
+        self.append_under(Sequencer::lock_despite_full_disk, effects).await
+    }
+
+    async fn append_under(
+        &self,
+        lock: fn(&Sequencer) -> Result<StateGuard<'_>, BatchRejection>,
+        effects: Vec<Effect>,
+    ) -> Result<()> {
         let cost = ApplyCost::of_entry(&effects);
         let submitted = loop {
             let turn = self
                 .wait_for_turn(&LogShare::default(), cost, &CommitDeadline::unlimited())
                 .await?;
-            let proposed = self.propose_unchecked(&effects);
+            let proposed = lock(self).and_then(|state| self.propose_unchecked(state, &effects));
             drop(turn);
 
             match proposed {
@@ -191,12 +207,11 @@ impl Sequencer {
         Ok(())
     }
 
-    fn propose_unchecked(&self, effects: &[Effect]) -> Result<Submitted, BatchRejection> {
-        let mut state = match effects {
-            // This entry allows eviction, which frees disk space.
-            [Effect::RequireSelfContainedEntries] => self.lock_despite_full_disk()?,
-            _ => self.lock_for_writes()?,
-        };
+    fn propose_unchecked(
+        &self,
+        mut state: StateGuard<'_>,
+        effects: &[Effect],
+    ) -> Result<Submitted, BatchRejection> {
         let (catalog, now) = (self.documents.catalog(), self.clock.now_millis());
         let mut entry = state.control.plan(&catalog, effects.to_vec(), now);
         self.propose(&mut state.control, &mut entry, None, ProposalPace::Immediate)

@@ -7,7 +7,7 @@ use quire_documents::Namespace;
 use quire_engine::{EngineCall, EngineError, EngineFault};
 use quire_errors::{Code, Result};
 use quire_execution::writes::{CommitBacklog, InsertOptions, InsertOutcome, WriteContext, insert};
-use quire_execution::{CommitDeadline, LogShare, Sequenced, set_blocking_hook};
+use quire_execution::{BatchRejection, CommitDeadline, LogShare, Sequenced, set_blocking_hook};
 use quire_memory::Tenant;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -167,6 +167,33 @@ fn retry_with_a_larger_document_keeps_its_turn() {
         .collect();
     assert!(others.iter_mut().all(|other| poll(other).is_none()));
     assert!(poll(&mut attempt(2, 1_010_000)).is_some());
+}
+
+#[test]
+fn queued_batch_is_prepared_again_once_entries_must_be_self_contained() {
+    let node = node();
+    let deadline = CommitDeadline::unlimited();
+    let share = LogShare::bulk();
+    let attempt = || {
+        let change = crate::node::insert(&doc! {"_id": 1});
+        Box::pin(node.sequence_as(&share, "c", vec![change], true, None))
+    };
+
+    // The batch is prepared, and then waits behind large writes while the requirement overtakes it.
+    let blocker = block_log(&node);
+    let mut others: Vec<_> = (0..24)
+        .map(|n| Box::pin(insert_many(&node, documents(n, 1, 1 << 20), &deadline)))
+        .collect();
+    assert!(others.iter_mut().all(|other| poll(other).is_none()));
+    let mut queued = attempt();
+    assert!(poll(&mut queued).is_none());
+    drop((blocker, others));
+    block_on(node.sequencer.require_self_contained_entries()).unwrap();
+
+    assert!(matches!(block_on(queued), Err(BatchRejection::CatalogChanged)));
+    let sequenced = block_on(attempt()).unwrap();
+    block_on(node.wait_for(sequenced)).unwrap();
+    assert!(node.current("c", 1).is_some());
 }
 
 #[test]

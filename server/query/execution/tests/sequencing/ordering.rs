@@ -277,6 +277,18 @@ fn full_disk_rejects_writes_until_space_is_freed() {
 }
 
 #[test]
+fn full_disk_accepts_the_entry_that_allows_eviction() {
+    for level in [DiskSpaceLevel::ForDeletions, DiskSpaceLevel::None] {
+        let node = node();
+        node.sequencer.set_disk_space(level);
+
+        block_on(node.sequencer.require_self_contained_entries()).unwrap();
+
+        assert!(node.documents.requires_self_contained_entries(), "{level:?}");
+    }
+}
+
+#[test]
 fn rejected_proposal_leaves_no_pending_state() {
     let options = quire_consensus::ReplicaOptions { queue_entries_max: 1, ..Default::default() };
     let node = SequencingNode::start(crate::node::CrashRemains::nothing(), options);
