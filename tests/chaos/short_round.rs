@@ -1,6 +1,6 @@
 //! Short chaos rounds for `cargo test`: each kind of fault is injected once.
 
-use quire_chaos::{Chaos, block_on};
+use quire_chaos::{Chaos, OPERATIONS_MIN, block_on};
 use quire_harness::{binary, env_number};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -14,9 +14,6 @@ const TRUNCATING_TIME: Duration = Duration::from_secs(20);
 
 /// A fixed fault schedule keeps the test reproducible. `make chaos` uses fresh seeds.
 const SEED: u64 = 1;
-
-/// The minimum number of successful operations for a meaningful run on a busy machine.
-const OPERATIONS: u64 = 500;
 
 /// Serialises the tests under `cargo test`, as `.config/nextest.toml` does for nextest. Running two
 /// replica sets at once would only slow both down.
@@ -36,7 +33,7 @@ fn run(time: Duration, truncates_log: bool, secured: bool) {
     let report = block_on(chaos.run())
         .unwrap_or_else(|failure| panic!("the chaos run could not complete: {failure}"));
     assert!(report.findings.is_empty(), "{report}");
-    assert_eq!(report.shortfall(1, OPERATIONS), None, "{report}");
+    assert_eq!(report.shortfall(1, OPERATIONS_MIN), None, "{report}");
 }
 
 #[test]

@@ -22,7 +22,7 @@ mod proxy;
 mod security;
 mod workload;
 
-pub use chaos::{Chaos, ChaosReport};
+pub use chaos::{Chaos, ChaosReport, OPERATIONS_MIN};
 pub use failover::{Failover, FailoverStats};
 pub use quire_harness::{TestFailure, TestResult};
 

@@ -6,7 +6,7 @@
 mod arguments;
 
 use arguments::ChaosInvocation;
-use quire_chaos::{TestResult, block_on};
+use quire_chaos::{OPERATIONS_MIN, TestResult, block_on};
 use std::io::Write;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -53,8 +53,11 @@ fn run() -> TestResult<ExitCode> {
             if !report.findings.is_empty() {
                 return Ok(ExitCode::from(EXIT_PROBLEM_FOUND));
             }
-            let (times, operations) =
-                if chaos.time >= FULL_LENGTH { (TIMES_EACH, OPERATIONS) } else { (1, 100) };
+            let (times, operations) = if chaos.time >= FULL_LENGTH {
+                (TIMES_EACH, OPERATIONS)
+            } else {
+                (1, OPERATIONS_MIN)
+            };
             match report.shortfall(times, operations) {
                 Some(shortfall) => {
                     writeln!(out, "INSUFFICIENT COVERAGE: {shortfall}")?;

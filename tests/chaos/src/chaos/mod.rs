@@ -7,7 +7,7 @@ mod report;
 mod rounds;
 mod verdict;
 
-pub use report::ChaosReport;
+pub use report::{ChaosReport, OPERATIONS_MIN};
 
 use crate::backup::ClusterBackup;
 use crate::cluster::{Cluster, Network};
@@ -95,6 +95,7 @@ impl Chaos {
         let results = finish_workloads(running).await;
         let judged = match (disturbed, results) {
             (Ok(()), Ok(results)) => {
+                report.counts = shared.counts().clone();
                 report.longest_outage = shared.longest_outage();
                 verdict::check_final_state(&mut cluster, &results, &mut report).await
             }

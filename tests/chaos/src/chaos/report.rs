@@ -10,6 +10,9 @@ use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
 
+/// The minimum number of successful operations for a meaningful run.
+pub const OPERATIONS_MIN: u64 = 500;
+
 #[derive(Debug)]
 pub struct ChaosReport {
     seed: u64,

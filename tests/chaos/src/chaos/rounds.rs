@@ -1,6 +1,6 @@
 //! The rounds of a chaos run. Each injects overlapping faults, heals them, and waits for recovery.
 
-use super::{ChaosReport, log_progress};
+use super::{ChaosReport, OPERATIONS_MIN, log_progress};
 use crate::cluster::Cluster;
 use crate::nemesis::{self, ChaosFault, DATA_LOSS_KINDS, FaultKind, FaultSchedule, KINDS};
 use crate::workload::SharedRunState;
@@ -9,6 +9,9 @@ use std::time::{Duration, Instant};
 
 /// Maximum time for writes to resume after all faults are healed.
 const RECOVERY: Duration = Duration::from_secs(30);
+
+/// How long further rounds may be added for operations that have not succeeded yet, as on a busy machine.
+const EXTENSION_MAX: Duration = Duration::from_secs(180);
 
 /// The faults that accompany a data loss. They need no reply from a node, and do not change the
 /// membership.
@@ -46,15 +49,17 @@ impl<'a> FaultRounds<'a> {
         FaultRounds { cluster, shared, report, schedule, disruptions, further_losses, random, time }
     }
 
-    /// Injects faults until the time is up and every kind has occurred.
+    /// Injects faults until the time is up, every kind has occurred, and every operation has succeeded.
     pub(super) async fn run(mut self) -> TestResult<()> {
         let begun = Instant::now();
         let mut deferred = None;
         tokio::time::sleep(Duration::from_secs(1)).await;
 
-        while begun.elapsed() < self.time || !self.report.every_kind_was_seen() {
+        while !self.is_complete(begun.elapsed()) {
+            // Once the time is up, the kinds that have not occurred go first.
             let fault = deferred.take().unwrap_or_else(|| self.schedule.draw());
-            if begun.elapsed() >= self.time && self.report.injected.contains_key(&fault.kind()) {
+            let is_repeated = self.report.injected.contains_key(&fault.kind());
+            if begun.elapsed() >= self.time && is_repeated && !self.report.every_kind_was_seen() {
                 continue;
             }
 
@@ -76,8 +81,19 @@ impl<'a> FaultRounds<'a> {
 
             let rest = self.random.between(Duration::from_millis(200), self.hold_max() / 2);
             tokio::time::sleep(rest).await;
+            self.report.counts = self.shared.counts().clone();
         }
         Ok(())
+    }
+
+    fn is_complete(&self, elapsed: Duration) -> bool {
+        if elapsed < self.time || !self.report.every_kind_was_seen() {
+            return false;
+        }
+
+        let Some(shortfall) = self.report.shortfall(1, OPERATIONS_MIN) else { return true };
+        log_progress(&format!("insufficient coverage so far: {shortfall}"));
+        elapsed >= self.time + EXTENSION_MAX
     }
 
     /// Injects a fault, and sometimes the next one. Returns that next fault if it cannot overlap.

@@ -33,7 +33,6 @@ pub(super) async fn check_final_state(
         return Ok(());
     }
     for result in results {
-        report.counts.add(&result.counts);
         *report.events.entry(result.workload).or_default() += result.events;
     }
     report.findings.extend(report.counts.unexpected().collect::<Vec<_>>());

@@ -33,8 +33,6 @@ impl Workload for ChangesWorkload {
         let last = LastValue::new();
         let following = stream.follow(&mut watcher, id_in, &last);
         let (mut history, observed) = tokio::join!(insert(&mut writer, &last), following);
-        worker.counts.add(&writer.counts);
-        worker.counts.add(&watcher.counts);
         history.push(StreamStep::Observed(observed));
         history
     }

@@ -49,8 +49,6 @@ impl Workload for ListsWorkload {
             collection_stream.follow(&mut one, value_in, &last),
             deployment_stream.follow(&mut other, value_in, &last),
         );
-        worker.counts.add(&one.counts);
-        worker.counts.add(&other.counts);
         for (name, reported) in [
             ("the collection stream", collection_stream),
             ("the deployment stream", deployment_stream),
@@ -94,16 +92,11 @@ async fn use_lists(worker: &mut Worker, last: &LastValue) -> Vec<ListEvent> {
     let mut clients = JoinSet::new();
     for number in 0..CLIENTS {
         let mut client = ListClient { number, worker: worker.helper(), session: None };
-        clients.spawn(async move { (client.work().await, client.worker.counts) });
+        clients.spawn(async move { client.work().await });
     }
-    let mut history = Vec::new();
-    for (events, counts) in clients.join_all().await {
-        history.extend(events);
-        worker.counts.add(&counts);
-    }
+    let mut history: Vec<ListEvent> = clients.join_all().await.into_iter().flatten().collect();
     let mut client = ListClient { number: CLIENTS, worker: worker.helper(), session: None };
     history.extend(client.write_last(last).await);
-    worker.counts.add(&client.worker.counts);
     history
 }
 

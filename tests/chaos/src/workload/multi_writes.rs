@@ -97,7 +97,6 @@ async fn one_round(worker: &mut Worker) -> SweepRound {
         push(pushing, round, tokens[0]),
         delete(deleting, round),
     );
-    helpers.iter().for_each(|helper| worker.counts.add(&helper.counts));
     done.claims = vec![(tokens[1], first), (tokens[2], second)];
     done.push.1 = pushed;
     done.deleted = deleted;

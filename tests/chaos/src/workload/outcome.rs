@@ -232,17 +232,6 @@ impl OutcomeCounts {
         *self.status.entry(status).or_default() += 1;
     }
 
-    pub(crate) fn add(&mut self, other: &OutcomeCounts) {
-        for (operation, count) in &other.ok {
-            *self.ok.entry(*operation).or_default() += count;
-        }
-        self.failed += other.failed;
-        self.unknown += other.unknown;
-        for (status, count) in &other.status {
-            *self.status.entry(status.clone()).or_default() += count;
-        }
-    }
-
     pub(crate) fn all_ok(&self) -> u64 {
         self.ok.values().sum()
     }

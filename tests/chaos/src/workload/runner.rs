@@ -2,7 +2,7 @@
 //! their histories.
 
 use super::clients::{ClientRouting, Clients};
-use super::{FinalState, OutcomeCounts, SharedRunState, Worker};
+use super::{FinalState, SharedRunState, Worker};
 use mongodb::Database;
 use quire_harness::{Random, TestFailure, TestResult};
 use std::future::Future;
@@ -49,7 +49,6 @@ pub(crate) struct WorkloadSpec {
 
 pub(crate) struct WorkloadResult {
     pub(crate) workload: &'static str,
-    pub(crate) counts: OutcomeCounts,
     pub(crate) events: usize,
     pub(crate) checker: Checker,
 }
@@ -96,7 +95,6 @@ impl WorkloadSpec {
                 number,
                 shared: shared.clone(),
                 random: random.branch(),
-                counts: OutcomeCounts::default(),
                 clients: clients.of(self.routing, number),
             })
             .collect();
@@ -113,15 +111,13 @@ impl RunningWorkload {
 async fn run_workers<W: Workload>(workers: Vec<Worker>) -> TestResult<WorkloadResult> {
     let working: Vec<_> = workers
         .into_iter()
-        .map(|mut worker| tokio::spawn(async move { (W::work(&mut worker).await, worker.counts) }))
+        .map(|mut worker| tokio::spawn(async move { W::work(&mut worker).await }))
         .collect();
-    let (mut history, mut counts) = (Vec::new(), OutcomeCounts::default());
+    let mut history = Vec::new();
     for worker in working {
-        let (events, counted) = worker.await.map_err(TestFailure::during("a worker"))?;
-        history.extend(events);
-        counts.add(&counted);
+        history.extend(worker.await.map_err(TestFailure::during("a worker"))?);
     }
     let events = history.len();
     let checker: Checker = Box::new(move |end| W::findings(&history, end));
-    Ok(WorkloadResult { workload: W::NAME, counts, events, checker })
+    Ok(WorkloadResult { workload: W::NAME, events, checker })
 }

@@ -58,8 +58,6 @@ impl Workload for Scans {
     async fn work(worker: &mut Worker) -> Vec<Scanned> {
         let (mut transient, mut scanning) = (worker.helper(), worker.helper());
         let ((), history) = tokio::join!(churn(&mut transient), scan_all(&mut scanning));
-        worker.counts.add(&transient.counts);
-        worker.counts.add(&scanning.counts);
         history
     }
 

@@ -40,8 +40,6 @@ impl Workload for Snapshots {
         let (mut writer, mut reader) = (worker.helper(), worker.helper());
         let (mut history, seen) =
             tokio::join!(advance_generations(&mut writer), read_all(&mut reader));
-        worker.counts.add(&writer.counts);
-        worker.counts.add(&reader.counts);
         history.extend(seen);
         history
     }

@@ -1,5 +1,5 @@
-//! A workload's worker, and the state that all workers share: the run's clock, unique values and
-//! outage tracking.
+//! A workload's worker, and the state that all workers share: the run's clock, unique values,
+//! outcome counts and outage tracking.
 
 use super::{OutcomeCounts, WorkloadOutcome};
 use mongodb::bson::Document;
@@ -7,8 +7,8 @@ use mongodb::error::ErrorKind;
 use mongodb::{Client, Collection, Database};
 use quire_harness::Random;
 use std::future::Future;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 pub(crate) const DATABASE: &str = "chaos";
@@ -26,6 +26,7 @@ pub(crate) struct SharedRunState {
     started_at: Instant,
     stopping: Arc<AtomicBool>,
     next_value: Arc<AtomicI64>,
+    counts: Arc<Mutex<OutcomeCounts>>,
     /// When the most recent write was acknowledged, in nanoseconds since the start of the test run.
     last_acknowledged: Arc<AtomicU64>,
     /// The longest time without an acknowledged write, in nanoseconds.
@@ -40,6 +41,7 @@ impl SharedRunState {
             started_at: Instant::now(),
             stopping: Arc::default(),
             next_value: Arc::new(AtomicI64::new(1)),
+            counts: Arc::default(),
             last_acknowledged: Arc::default(),
             longest_outage: Arc::default(),
             resynced: Arc::default(),
@@ -78,6 +80,11 @@ impl SharedRunState {
         self.next_value.fetch_add(1, Ordering::Relaxed)
     }
 
+    /// Returns the outcomes of all workers' operations so far.
+    pub(crate) fn counts(&self) -> MutexGuard<'_, OutcomeCounts> {
+        self.counts.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn acknowledged(&self) {
         let now = self.now();
         let before = self.last_acknowledged.swap(now, Ordering::Relaxed);
@@ -105,7 +112,6 @@ pub(crate) struct Worker {
     pub(crate) number: u32,
     pub(crate) shared: SharedRunState,
     pub(crate) random: Random,
-    pub(crate) counts: OutcomeCounts,
     pub(crate) clients: Vec<Client>,
 }
 
@@ -122,13 +128,11 @@ impl Worker {
         self.database().collection(name)
     }
 
-    /// Returns a second worker for concurrent operations. The caller must merge its counts back
-    /// afterwards.
+    /// Returns a second worker for concurrent operations.
     pub(super) fn helper(&mut self) -> Worker {
         Worker {
             shared: self.shared.clone(),
             random: self.random.branch(),
-            counts: OutcomeCounts::default(),
             clients: self.clients.clone(),
             ..*self
         }
@@ -151,7 +155,7 @@ impl Worker {
             Ok(result) => WorkloadOutcome::of(self.workload, result),
             Err(_) => WorkloadOutcome::Unknown("timed out".to_owned()),
         };
-        self.counts.count(self.workload, operation, &outcome);
+        self.shared.counts().count(self.workload, operation, &outcome);
         outcome
     }
 
@@ -180,7 +184,7 @@ impl Worker {
 
     /// Counts an event, so that the run can check that all required events occurred.
     pub(super) fn saw(&mut self, what: &'static str) {
-        self.counts.saw(self.workload, what);
+        self.shared.counts().saw(self.workload, what);
     }
 
     /// Pauses briefly, and for longer after a failure.
