@@ -105,6 +105,31 @@ fn writes_resume_after_space_is_freed() {
     assert_eq!(daemon.stop(), Some(0));
 }
 
+/// RocksDB would pause for a second for each of these commands' flushes before it resumed.
+#[test]
+fn commands_that_fail_on_a_full_disk_do_not_delay_recovery() {
+    let Some(disk) = small_disk() else { return };
+    let daemon = start(&disk);
+    let mut random = Random::new(5);
+    let mut connection = daemon.connect();
+    wait_until_preallocated(&disk);
+    insert(&mut connection, bulky(1, &mut random)).expect("there is space");
+
+    disk.fill_to(0).expect("ours");
+    for _ in 0..2 * quire_harness::HANG_TIMEOUT.as_secs() {
+        assert_eq!(connection.fails(DATABASE, doc! { "compact": "c" }).0, OUT_OF_DISK_SPACE);
+    }
+    disk.resize(4 * MEGABYTES).expect("mounted by us");
+
+    let since = Instant::now();
+    while let Some(error) = failure(&connection.reply("admin", doc! { "fsync": 1 })) {
+        assert!(since.elapsed() < quire_harness::HANG_TIMEOUT, "flushes still fail: {error:?}");
+        std::thread::sleep(Duration::from_millis(100));
+    }
+    assert_ids(&mut connection, &[1]);
+    assert_eq!(daemon.stop(), Some(0));
+}
+
 #[test]
 fn full_disk_loses_no_acknowledged_writes() {
     let Some(disk) = small_disk() else { return };

@@ -38,8 +38,8 @@ use errors::to_engine_error;
 use instance::RocksInstance;
 use parking_lot::Mutex;
 use rocksdb::{
-    Cache, ColumnFamily, ColumnFamilyDescriptor, DB, FlushOptions, ReadOptions, ReadTier,
-    WriteBatch, WriteOptions,
+    Cache, ColumnFamily, ColumnFamilyDescriptor, DB, ErrorKind, FlushOptions, ReadOptions,
+    ReadTier, WriteBatch, WriteOptions,
 };
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -191,9 +191,27 @@ impl Store {
     }
 
     fn flush(&self) -> EngineResult<()> {
+        // A stopped store would queue the request and later pause a second for it. It resumes only
+        // once that queue is empty, so repeated attempts would keep it stopped.
+        self.check_not_stopped()?;
+
         let mut wait = FlushOptions::default();
         wait.set_wait(true);
         self.db.flush_cfs_opt(&self.all_families(), &wait).map_err(to_engine_error)
+    }
+
+    /// Returns the background error, such as a full disk, that has stopped RocksDB. Its C API reports
+    /// that error only as the result of a write, so this writes an empty batch.
+    fn check_not_stopped(&self) -> EngineResult<()> {
+        let mut without_waiting = WriteOptions::default();
+        without_waiting.disable_wal(true);
+        without_waiting.set_no_slowdown(true);
+
+        match self.db.write_opt(WriteBatch::default(), &without_waiting) {
+            // A write stall does not prevent a flush.
+            Err(error) if error.kind() == ErrorKind::Incomplete => Ok(()),
+            written => written.map_err(to_engine_error),
+        }
     }
 
     fn get_durable(&self, space: Space, key: &[u8]) -> EngineResult<Option<Vec<u8>>> {
