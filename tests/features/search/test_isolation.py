@@ -1,6 +1,8 @@
 """Expensive definitions, documents and queries affect neither the process nor other databases."""
 
+import random
 import re
+import string
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -10,11 +12,12 @@ from pymongo.collection import Collection
 from pymongo.database import Database
 from pymongo.errors import ExecutionTimeout, OperationFailure
 
+from harness.disks import fill_disk, is_out_of_disk_space, small_disk
 from harness.programs import http, reserve_port
 from harness.server import TEST_COMMANDS, Client, Server
 from harness.waiting import TIMEOUT, eventually
 
-INDEX_FAILED = 7500001
+INDEX_FAILED, DISK_FULL = 7500001, 7100010
 DYNAMIC = {"mappings": {"dynamic": True}}
 TEA = {"$search": {"text": {"query": "tea", "path": "t"}}}
 
@@ -119,6 +122,43 @@ def test_index_over_its_limit_fails_and_can_be_updated_or_dropped(
     collection.drop_search_index("default")
     eventually(lambda: metric(metrics_port, "failed_indexes") == 0, "the index to be removed")
     eventually(lambda: metric(metrics_port, "memory_bytes") < 4 << 20, "its memory to be freed")
+
+
+def test_index_that_does_not_fit_on_the_disk_fails_without_stopping_writes(tmp_path: Path) -> None:
+    letters = random.Random(1)
+    definition = {"mappings": {"fields": {"t": ALL_GRAMS | {"minGrams": 8, "maxGrams": 15}}}}
+    with small_disk(tmp_path) as directory, Server(directory=directory) as server, server.client() as client:
+        collection = client.hostile.c
+        collection.insert_many({"t": "".join(letters.choices(string.ascii_lowercase, k=1000))} for _ in range(400))
+        client.admin.command("fsync")
+
+        # Search must leave 80 MiB. The index needs about 40.
+        fill_disk(tmp_path / "ballast", 88 << 20)
+        collection.create_search_index({"definition": definition})
+        assert "add disk space" in failure_of(collection)
+        eventually(lambda: not server.data_files("search/*/*"), "the index's files to be deleted")
+        assert not is_out_of_disk_space(client)
+
+        server.kill()
+        server.start()
+        assert "add disk space" in failure_of(collection)
+        assert not [line for line in server.lines if f'"id":{DISK_FULL},' in line]
+
+        (tmp_path / "ballast").unlink()
+        eventually(lambda: statuses(collection) == {"READY"}, "the next attempt to build the index")
+
+
+def test_index_can_be_dropped_on_a_full_disk(tmp_path: Path) -> None:
+    with small_disk(tmp_path) as directory, Server(directory=directory) as server, server.client() as client:
+        collection = indexed(client.db.c, DYNAMIC)
+        client.admin.command("fsync")
+        fill_disk(tmp_path / "ballast", 38 << 20)
+        eventually(lambda: is_out_of_disk_space(client), "OutOfDiskSpace")
+
+        with pytest.raises(OperationFailure, match="the disk is full"):
+            collection.create_search_index({"name": "other", "definition": DYNAMIC})
+        collection.drop_search_index("default")
+        assert not statuses(collection)
 
 
 def test_many_large_indexes_spare_small_ones_and_allow_a_restart(server: Server, client: Client) -> None:

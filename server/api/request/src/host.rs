@@ -87,6 +87,17 @@ pub struct DiskSpace {
     pub total: u64,
 }
 
+impl DiskSpace {
+    /// Returns the space for files that the server can do without, such as spill files and search indexes.
+    /// They leave 1 GiB or a fifth of the disk, whichever is less, so that they cannot stop writes.
+    pub fn spare_bytes(self) -> u64 {
+        const RESERVE_BYTES: u64 = 1 << 30;
+        const RESERVE_DIVISOR: u64 = 5;
+
+        self.free.saturating_sub(RESERVE_BYTES.min(self.total / RESERVE_DIVISOR))
+    }
+}
+
 /// How long blocking work can take, which determines the thread that runs it.
 #[derive(Clone, Copy, Debug)]
 pub enum BlockingWork {

@@ -22,7 +22,7 @@ use quire_request::host::Host;
 use quire_request::ingress::{ConnectionVerdict, Ingress};
 use quire_request::operations::{Operation, Operations};
 use quire_request::query_randomness::QueryRandomness;
-use quire_search::SearchService;
+use quire_search::{SearchDirectory, SearchService};
 use quire_security::SecurityState;
 use quire_security::access_control::{AccessControl, LoginOperations};
 use quire_security::audit::AuditLog;
@@ -168,7 +168,12 @@ impl Server {
         let documents = groups.replicated().documents.clone();
         let memory_limit = workspace.memory.process.limit_bytes();
         let sessions = Sessions::new(parameters.sessions_max(), memory_limit);
-        let search = SearchService::new(documents, parts.search_directory, memory_limit, {
+        let search_directory = parts.search_directory.map(|path| {
+            let host = host.clone();
+            let spare_bytes = move || host.disk().map_or(u64::MAX, |disk| disk.spare_bytes());
+            SearchDirectory { path, spare_bytes: Arc::new(spare_bytes) }
+        });
+        let search = SearchService::new(documents, search_directory, memory_limit, {
             let parameters = parameters.clone();
             move || parameters.search_enabled()
         });

@@ -106,11 +106,15 @@ fn is_unrefusable(catalog: &Catalog, effect: &Effect) -> bool {
         Effect::DropCollection { .. } | Effect::DropIndex { .. } | Effect::IndexReady { .. } => {
             true
         }
-        Effect::SetSearchIndexes { id, indexes } => catalog.collection(*id).is_some_and(|before| {
-            indexes.as_raw().iter().count() < before.search_indexes.as_raw().iter().count()
-        }),
-        _ => false,
+        _ => drops_search_index(catalog, effect),
     }
+}
+
+pub(crate) fn drops_search_index(catalog: &Catalog, effect: &Effect) -> bool {
+    let Effect::SetSearchIndexes { id, indexes } = effect else { return false };
+    catalog.collection(*id).is_some_and(|before| {
+        indexes.as_raw().iter().count() < before.search_indexes.as_raw().iter().count()
+    })
 }
 
 /// Limits the catalog, which every member must load to start. A change that does not enlarge it is

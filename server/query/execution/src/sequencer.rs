@@ -38,6 +38,7 @@ pub(crate) use transactions::LockRejection;
 
 use crate::CommitDeadline;
 use crate::blocking::blocking_if;
+use crate::catalog_check::drops_search_index;
 use crate::concurrency::{
     ApplyCost, BatchMode, BatchRejection, ChangeVerdict, ConcurrencyControl, CurrentRow,
     IdLocation, Lookup, PlannedEntry, PreparedWrites, Progress, RowChange, TransactionId,
@@ -396,7 +397,7 @@ impl Sequencer {
     ) -> Result<Submitted, BatchRejection> {
         gate.map_or(Ok(()), CommitGate::pass)?;
         let PlannedEntry { epoch, timestamp, effects, parts, .. } = entry;
-        let frees_space = || parts.is_empty() && effects.effects.iter().all(Effect::frees_space);
+        let frees_space = || parts.is_empty() && self.frees_space(&effects.effects);
         if self.disk_space() < DiskSpaceLevel::Plenty && !frees_space() {
             return Err(BatchRejection::Error(disk_full()));
         }
@@ -422,6 +423,11 @@ impl Sequencer {
         self.row_trackers.note_proposed(entry);
         self.documents.cache_proposed(entry.timestamp, bytes, std::mem::take(&mut entry.effects));
         Ok(submitted)
+    }
+
+    fn frees_space(&self, effects: &[Effect]) -> bool {
+        let catalog = self.documents.catalog();
+        effects.iter().all(|effect| effect.frees_space() || drops_search_index(&catalog, effect))
     }
 
     fn lock_for_writes(&self) -> Result<StateGuard<'_>, BatchRejection> {

@@ -18,11 +18,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 pub const DIRECTORY: &str = "_tmp";
 
-/// Queries stop spilling to disk when the free space falls below `RESERVE_BYTES` or a fifth of the
-/// disk, whichever is smaller.
-const RESERVE_BYTES: u64 = 1 << 30;
-const RESERVE_DIVISOR: u64 = 5;
-
 /// By default, spill files may use at most `1 / QUOTA_DIVISOR` of the disk.
 const QUOTA_DIVISOR: u64 = 4;
 
@@ -116,9 +111,7 @@ impl Drop for NamedFile {
 
 fn check_free_space(directory: &Path) -> Result<()> {
     match machine::disk(directory) {
-        Some(space) if space.free < RESERVE_BYTES.min(space.total / RESERVE_DIVISOR) => {
-            Err(no_space())
-        }
+        Some(space) if space.spare_bytes() == 0 => Err(no_space()),
         _ => Ok(()),
     }
 }

@@ -13,6 +13,7 @@ mod open_index;
 mod synonyms;
 mod writer;
 
+pub use files::SearchDirectory;
 pub(crate) use open_index::OpenIndex;
 
 use crate::catalog::{IndexKey, StoredIndex};
@@ -23,7 +24,6 @@ use parking_lot::Mutex;
 use quire_documents::{Collection, Documents};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::Signal;
-use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
@@ -138,7 +138,7 @@ impl LocalIndex {
         &self,
         grant: &Arc<MemoryGrant>,
         documents: &Arc<Documents>,
-        root: Option<&Path>,
+        root: Option<&SearchDirectory>,
         limits: IndexingLimits,
     ) -> Result<()> {
         let open = match self.opened() {
@@ -153,7 +153,13 @@ impl LocalIndex {
                 open
             }
         };
-        open.step()?;
+        if let Err(error) = open.step() {
+            // An index that does not fit is useless, and must not keep the space from other users.
+            if error.code() == Code::OutOfDiskSpace {
+                open.files.clear();
+            }
+            return Err(error);
+        }
 
         // Check the grant under the lock, so that a concurrent failure is not erased.
         let mut state = self.state.lock();

@@ -18,6 +18,7 @@ mod terms;
 
 pub use catalog::StoredIndex;
 pub use definition::{IndexType, SearchDefinition};
+pub use index::SearchDirectory;
 pub use option_tables::{OptionTables, option_names};
 pub use query::{Demand, SearchQuery};
 pub use quire_analysis::options::OptionNames;

@@ -13,7 +13,7 @@ pub use status::SearchStats;
 
 use crate::catalog::StoredIndex;
 use crate::fair_queue::FairQueue;
-use crate::index::{LocalIndex, storage_error};
+use crate::index::{LocalIndex, SearchDirectory, storage_error};
 use crate::memory::{IndexingLimits, MemoryLedger, discard_largest};
 use crate::query::{Demand, Rows, SearchQuery};
 use crate::registry::IndexRegistry;
@@ -24,14 +24,13 @@ use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::BoxedFuture;
 use quire_query::interruption::checkpoint;
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
 pub struct SearchService {
     documents: Arc<Documents>,
-    directory: Option<PathBuf>,
+    directory: Option<SearchDirectory>,
     registry: IndexRegistry,
     ledger: MemoryLedger,
     results: ResultsRegistry,
@@ -50,7 +49,7 @@ impl SearchService {
     /// Without a directory, indexes stay in memory. `memory_limit` is that of the whole process.
     pub fn new(
         documents: Arc<Documents>,
-        directory: Option<PathBuf>,
+        directory: Option<SearchDirectory>,
         memory_limit: usize,
         is_enabled: impl Fn() -> bool + Send + Sync + 'static,
     ) -> SearchService {
@@ -93,7 +92,8 @@ impl SearchService {
             self.registry.clear();
             return;
         }
-        self.registry.synchronise(&self.documents, self.directory.as_deref());
+        let root = self.directory.as_ref().map(|directory| directory.path.as_path());
+        self.registry.synchronise(&self.documents, root);
         self.enforce_limits();
 
         let indexes = self.registry.all();

@@ -57,10 +57,6 @@ const BATCH_BYTES: usize = 1 << 20;
 /// How long to wait for log archiving to catch up if the requested time is very recent.
 const ARCHIVE_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// The free disk space below which a temporary restore is aborted. If a fifth of the disk is less
-/// than this, that is the limit instead.
-const RESERVE_BYTES: u64 = 1 << 30;
-
 fn required_privileges(
     access: &AccessRequest<'_>,
     required: &mut RequiredPrivileges,
@@ -260,7 +256,7 @@ async fn wait_until_archived(
 /// Fails if the disk is nearly full, so that a temporary restore cannot stop the server's own
 /// writes.
 fn check_disk_space(host: &dyn Host) -> BackupResult<()> {
-    if host.disk().is_some_and(|disk| disk.free < RESERVE_BYTES.min(disk.total / 5)) {
+    if host.disk().is_some_and(|disk| disk.spare_bytes() == 0) {
         return Err(BackupError::local(
             "the disk has no room for a temporary copy of the data; run 'quired restore' on \
              another disk instead",

@@ -6,7 +6,7 @@
 //! A job can wait for a CPU at any checkpoint. It then holds no lock except the writer's, which only
 //! the one indexing job of the index takes.
 
-use super::files::SegmentDirectory;
+use super::files::{SearchDirectory, SegmentDirectory};
 use super::merges::MergeState;
 use super::synonyms::CompiledSynonyms;
 use super::writer::Writer;
@@ -18,7 +18,6 @@ use parking_lot::Mutex;
 use quire_documents::{CollectionId, Documents, RowJournal};
 use quire_errors::Result;
 use quire_inverted_index::LiveSegment;
-use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Instant;
@@ -59,10 +58,11 @@ impl OpenIndex {
         key: IndexKey,
         definition: SearchDefinition,
         documents: &Arc<Documents>,
-        root: Option<&Path>,
+        root: Option<&SearchDirectory>,
         limits: IndexingLimits,
         grant: &Arc<MemoryGrant>,
     ) -> OpenIndex {
+        let directory = root.map(|root| root.subdirectory(&key.directory()));
         OpenIndex {
             definition: Arc::new(definition),
             journal: documents.open_journal(key.collection),
@@ -70,7 +70,7 @@ impl OpenIndex {
             truncated_documents: AtomicUsize::new(0),
             collection: key.collection,
             documents: documents.clone(),
-            files: SegmentDirectory::new(root.map(|root| root.join(key.directory())), limits),
+            files: SegmentDirectory::new(directory, limits),
             limits,
             generation: AtomicU64::new(0),
             merges: Mutex::new(MergeState::new(limits.segment)),

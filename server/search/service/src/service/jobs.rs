@@ -107,7 +107,7 @@ impl SearchJob {
         let SearchService { documents, directory, ledger, .. } = &*self.service;
         let Some(grant) = self.index.attempt(ledger) else { return };
 
-        let step = || self.index.step(&grant, documents, directory.as_deref(), ledger.limits);
+        let step = || self.index.step(&grant, documents, directory.as_ref(), ledger.limits);
         if let Err(error) = self.supervise(scheduler, &grant, &grant, step) {
             grant.revoke(error);
         }
