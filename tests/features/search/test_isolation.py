@@ -34,6 +34,7 @@ ALL_GRAMS = {
     "minGrams": 1,
     "maxGrams": 255,
 }
+LONG_GRAMS = {"mappings": {"fields": {"t": ALL_GRAMS | {"minGrams": 8, "maxGrams": 15}}}}
 REPEATED_GRAMS = {"mappings": {"fields": {"t": ALL_GRAMS, "n": {"type": "number"}}}}
 
 
@@ -76,6 +77,16 @@ def indexed(collection: Collection, definition: dict) -> Collection:
     collection.insert_one({"t": "tea"})
     collection.create_search_index({"definition": definition})
     return collection
+
+
+def random_texts(count: int) -> list[dict]:
+    """Documents that each take about 100 kB in an index with `LONG_GRAMS`."""
+    letters = random.Random(count)
+    return [{"t": "".join(letters.choices(string.ascii_lowercase, k=1000))} for _ in range(count)]
+
+
+def indexed_count(collection: Collection) -> int:
+    return len(list(collection.aggregate([{"$search": {"exists": {"path": "t"}}}])))
 
 
 def statuses(collection: Collection) -> set[str]:
@@ -124,28 +135,46 @@ def test_index_over_its_limit_fails_and_can_be_updated_or_dropped(
     eventually(lambda: metric(metrics_port, "memory_bytes") < 4 << 20, "its memory to be freed")
 
 
-def test_index_that_does_not_fit_on_the_disk_fails_without_stopping_writes(tmp_path: Path) -> None:
-    letters = random.Random(1)
-    definition = {"mappings": {"fields": {"t": ALL_GRAMS | {"minGrams": 8, "maxGrams": 15}}}}
-    with small_disk(tmp_path) as directory, Server(directory=directory) as server, server.client() as client:
-        collection = client.hostile.c
-        collection.insert_many({"t": "".join(letters.choices(string.ascii_lowercase, k=1000))} for _ in range(400))
+def test_index_that_does_not_fit_on_the_disk_stops_neither_writes_nor_other_indexes(tmp_path: Path) -> None:
+    with small_disk(tmp_path) as directory, Server("--memoryLimitGB=0.5", directory=directory) as server, server.client() as client:
+        hostile, small = client.hostile.c, client.small.c
+        hostile.insert_many(random_texts(1000))
+        small.insert_many(random_texts(10))
+        small.create_search_index({"definition": LONG_GRAMS})
         client.admin.command("fsync")
 
-        # Search must leave 80 MiB. The index needs about 40.
+        # Search must leave 80 MiB.
         fill_disk(tmp_path / "ballast", 88 << 20)
-        collection.create_search_index({"definition": definition})
-        assert "add disk space" in failure_of(collection)
-        eventually(lambda: not server.data_files("search/*/*"), "the index's files to be deleted")
+        hostile.create_search_index({"definition": LONG_GRAMS})
+        assert "add disk space" in failure_of(hostile)
+
+        fill_disk(tmp_path / "more ballast", 70 << 20)
+        small.insert_many(random_texts(20))
+        assert indexed_count(small) == 30
         assert not is_out_of_disk_space(client)
 
         server.kill()
         server.start()
-        assert "add disk space" in failure_of(collection)
+        assert indexed_count(small) == 30
+        assert "add disk space" in failure_of(hostile)
         assert not [line for line in server.lines if f'"id":{DISK_FULL},' in line]
 
         (tmp_path / "ballast").unlink()
-        eventually(lambda: statuses(collection) == {"READY"}, "the next attempt to build the index")
+        eventually(lambda: statuses(hostile) == {"READY"}, "the next attempt to build the index")
+
+
+def test_segment_is_written_once_the_disk_has_room(tmp_path: Path) -> None:
+    with small_disk(tmp_path) as directory, Server(directory=directory) as server, server.client() as client:
+        collection = client.db.c
+        collection.insert_many(random_texts(5))
+        fill_disk(tmp_path / "ballast", 70 << 20)
+        collection.create_search_index({"definition": LONG_GRAMS})
+        assert indexed_count(collection) == 5
+        assert not server.data_files("search/*/*.segment")
+
+        (tmp_path / "ballast").unlink()
+        eventually(lambda: server.data_files("search/*/*.segment"), "the segment's file")
+        assert indexed_count(collection) == 5
 
 
 def test_index_can_be_dropped_on_a_full_disk(tmp_path: Path) -> None:

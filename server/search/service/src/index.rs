@@ -20,6 +20,7 @@ use crate::catalog::{IndexKey, StoredIndex};
 use crate::definition::SearchDefinition;
 use crate::memory::{IndexingLimits, MemoryGrant, MemoryLedger};
 use crate::query::IndexSnapshot;
+use files::NO_ROOM;
 use parking_lot::Mutex;
 use quire_documents::{Collection, Documents};
 use quire_errors::{Code, CommandError, Result};
@@ -56,6 +57,20 @@ struct Attempt {
     /// `None` while the definition is being parsed.
     open: Option<Arc<OpenIndex>>,
     grant: Arc<MemoryGrant>,
+}
+
+impl Attempt {
+    /// Returns why the grant was revoked, if it was.
+    fn failure(&self) -> Option<CommandError> {
+        let error = self.grant.check().err()?;
+        if !self.open.as_ref().is_some_and(|open| open.files.lacks_space()) {
+            return Some(error);
+        }
+
+        let message =
+            format!("{}. Its new segments were in memory, because {NO_ROOM}", error.message());
+        Some(CommandError::new(error.code(), message))
+    }
 }
 
 struct Failure {
@@ -153,13 +168,7 @@ impl LocalIndex {
                 open
             }
         };
-        if let Err(error) = open.step() {
-            // An index that does not fit is useless, and must not keep the space from other users.
-            if error.code() == Code::OutOfDiskSpace {
-                open.files.clear();
-            }
-            return Err(error);
-        }
+        open.step()?;
 
         // Check the grant under the lock, so that a concurrent failure is not erased.
         let mut state = self.state.lock();
@@ -183,9 +192,7 @@ impl LocalIndex {
     /// If the current attempt's grant was revoked, records the failure and frees the memory.
     pub fn fail_if_revoked(&self) {
         let mut state = self.state.lock();
-        let Some(Err(error)) = state.attempt.as_ref().map(|attempt| attempt.grant.check()) else {
-            return;
-        };
+        let Some(error) = state.attempt.as_ref().and_then(Attempt::failure) else { return };
         let retry_delay = match &state.failure {
             Some(previous) => (previous.retry_delay * 2).min(RETRY_DELAY_MAX),
             None => RETRY_DELAY_MIN,

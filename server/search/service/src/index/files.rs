@@ -1,4 +1,8 @@
 //! The segment files of an index. They are a cache: any of them may be missing, outdated or redundant.
+//!
+//! Indexing does not go through the log, so the rejection of writes on a full disk does not stop it. Files
+//! therefore use only the disk's spare space. Without any, new segments stay in memory, where the memory
+//! limits decide which index fails. Merges wait for space, and then write those segments.
 
 use super::storage_error;
 use crate::memory::IndexingLimits;
@@ -10,6 +14,7 @@ use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Smaller segments stay in memory, and their rows are indexed again after a restart.
 pub(super) const SMALL_BYTES: usize = 256 << 10;
@@ -18,6 +23,9 @@ const EXTENSION: &str = "segment";
 
 /// A file is written in parts of this size. The free space is checked before each, because other jobs write too.
 const WRITE_BYTES: usize = 1 << 20;
+
+pub(super) const NO_ROOM: &str =
+    "the disk has no room for the index's files; add disk space, or drop an index";
 
 /// A directory for the files of search indexes.
 #[derive(Clone)]
@@ -32,6 +40,11 @@ impl SearchDirectory {
         SearchDirectory { path: self.path.join(name), spare_bytes: self.spare_bytes.clone() }
     }
 
+    fn check_room(&self, bytes: usize) -> io::Result<()> {
+        let fits = (self.spare_bytes)() >= bytes as u64;
+        if fits { Ok(()) } else { Err(ErrorKind::StorageFull.into()) }
+    }
+
     /// Writes and syncs a new file. Fails with `StorageFull` unless all of it fits into the spare space.
     fn write(&self, path: &Path, bytes: &[u8]) -> io::Result<()> {
         fs::create_dir_all(&self.path)?;
@@ -39,9 +52,7 @@ impl SearchDirectory {
 
         let mut remaining = bytes.len();
         for part in bytes.chunks(WRITE_BYTES) {
-            if (self.spare_bytes)() < remaining as u64 {
-                return Err(ErrorKind::StorageFull.into());
-            }
+            self.check_room(remaining)?;
             file.write_all(part)?;
             remaining -= part.len();
         }
@@ -53,6 +64,8 @@ pub(super) struct SegmentDirectory {
     /// Without a directory, all segments stay in memory.
     directory: Option<SearchDirectory>,
     mapping_bytes: usize,
+    /// Whether the last file did not fit.
+    lacks_space: AtomicBool,
 }
 
 impl SegmentDirectory {
@@ -60,7 +73,11 @@ impl SegmentDirectory {
         directory: Option<SearchDirectory>,
         limits: IndexingLimits,
     ) -> SegmentDirectory {
-        SegmentDirectory { directory, mapping_bytes: limits.mapping }
+        SegmentDirectory {
+            directory,
+            mapping_bytes: limits.mapping,
+            lacks_space: AtomicBool::new(false),
+        }
     }
 
     /// Returns the intact segments, largest first, and the number of damaged files that it removed.
@@ -91,36 +108,67 @@ impl SegmentDirectory {
         Ok((segments, damaged))
     }
 
-    /// Fails with `OutOfDiskSpace` if the segment needs a file that does not fit.
+    /// Stores a new segment, which stays in memory if its file does not fit.
     pub(super) fn store(&self, bytes: Vec<u8>) -> Result<Arc<IndexSegment>> {
-        let Some(directory) = self.directory.as_ref().filter(|_| bytes.len() >= SMALL_BYTES) else {
-            return IndexSegment::in_memory(bytes).map(Arc::new);
-        };
+        match self.write_segment(&bytes) {
+            Ok(Some(segment)) => Ok(segment),
+            Err(error) if error.code() != Code::OutOfDiskSpace => Err(error),
+            Ok(None) | Err(_) => IndexSegment::in_memory(bytes).map(Arc::new),
+        }
+    }
+
+    /// Stores the result of a merge. Fails if its file does not fit, so that the parts keep theirs.
+    pub(super) fn store_merged(&self, bytes: Vec<u8>) -> Result<Arc<IndexSegment>> {
+        match self.write_segment(&bytes)? {
+            Some(segment) => Ok(segment),
+            None => IndexSegment::in_memory(bytes).map(Arc::new),
+        }
+    }
+
+    /// Returns `None` if the segment needs no file. Fails with `OutOfDiskSpace` if the file does not fit.
+    fn write_segment(&self, bytes: &[u8]) -> Result<Option<Arc<IndexSegment>>> {
+        let Some(directory) = self.directory_for(bytes.len()) else { return Ok(None) };
 
         let temporary = directory.path.join(ObjectId::new().to_hex());
         let path = temporary.with_extension(EXTENSION);
         let written =
-            directory.write(&temporary, &bytes).and_then(|()| fs::rename(&temporary, &path));
+            directory.write(&temporary, bytes).and_then(|()| fs::rename(&temporary, &path));
+        self.lacks_space.store(written.as_ref().is_err_and(is_out_of_space), Ordering::Relaxed);
         written.inspect_err(|_| _ = fs::remove_file(&temporary)).map_err(write_error)?;
-        IndexSegment::open(&path, self.mapping_bytes).map(Arc::new)
+
+        IndexSegment::open(&path, self.mapping_bytes).map(|segment| Some(Arc::new(segment)))
     }
 
-    /// Deletes all files. A file that stays behind is reused or removed by the next attempt.
-    pub(super) fn clear(&self) {
-        if let Some(directory) = &self.directory {
-            let _ = fs::remove_dir_all(&directory.path);
-        }
+    /// Returns the directory for a segment of this size, or `None` if it needs no file.
+    fn directory_for(&self, bytes: usize) -> Option<&SearchDirectory> {
+        self.directory.as_ref().filter(|_| bytes >= SMALL_BYTES)
+    }
+
+    /// Fails with `OutOfDiskSpace` if a segment of this size needs a file that does not fit.
+    pub(super) fn check_room(&self, bytes: usize) -> Result<()> {
+        let Some(directory) = self.directory_for(bytes) else { return Ok(()) };
+        directory.check_room(bytes).map_err(write_error)
+    }
+
+    /// Returns whether a segment is in memory only because its file did not fit.
+    pub(super) fn awaits_file(&self, segment: &IndexSegment) -> bool {
+        segment.path().is_none() && self.directory_for(segment.bytes()).is_some()
+    }
+
+    pub(super) fn lacks_space(&self) -> bool {
+        self.lacks_space.load(Ordering::Relaxed)
     }
 }
 
+fn is_out_of_space(error: &io::Error) -> bool {
+    matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded)
+}
+
 fn write_error(error: io::Error) -> CommandError {
-    match error.kind() {
-        ErrorKind::StorageFull | ErrorKind::QuotaExceeded => CommandError::new(
-            Code::OutOfDiskSpace,
-            "the index does not fit into the free disk space that is not reserved for writes; \
-             add disk space, or drop the index",
-        ),
-        _ => storage_error(error),
+    if is_out_of_space(&error) {
+        CommandError::new(Code::OutOfDiskSpace, NO_ROOM)
+    } else {
+        storage_error(error)
     }
 }
 
@@ -132,7 +180,7 @@ pub(super) fn remove(segment: &IndexSegment) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::sync::atomic::{AtomicU64, Ordering};
+    use std::sync::atomic::AtomicU64;
 
     #[test]
     fn write_stops_when_another_job_takes_the_spare_space() {

@@ -7,7 +7,7 @@
 //! state, and the writer adopts the result at the end of a pass. Neither waits for the other.
 
 use super::OpenIndex;
-use super::files::{self, SMALL_BYTES};
+use super::files::{self, SMALL_BYTES, SegmentDirectory};
 use super::writer::Writer;
 use quire_errors::{Code, CommandError, Result};
 use quire_inverted_index::{IndexSegment, LiveSegment, merge};
@@ -120,12 +120,18 @@ impl Writer {
 }
 
 /// Selects the large segments to merge next.
-fn select(segments: &[LiveSegment], bytes_max: usize) -> Vec<LiveSegment> {
+fn select(
+    segments: &[LiveSegment],
+    bytes_max: usize,
+    files: &SegmentDirectory,
+) -> Vec<LiveSegment> {
     let mut large = segments
         .iter()
         .filter(|part| !is_small(part) && (1..=bytes_max).contains(&live_bytes(part)));
     let is_due = |part: &&LiveSegment| {
-        part.segment.needs_graph() || part.live_count() < part.segment.documents() / 4 * 3
+        part.segment.needs_graph()
+            || files.awaits_file(&part.segment)
+            || part.live_count() < part.segment.documents() / 4 * 3
     };
     match by_size(large.clone(), SIZE_RATIO, bytes_max) {
         parts if parts.is_empty() => large.find(is_due).cloned().into_iter().collect(),
@@ -145,7 +151,9 @@ impl OpenIndex {
     /// Returns whether a merge is due, running, or not yet published.
     pub(crate) fn is_merging(&self) -> bool {
         let bytes_max = self.merges.lock().bytes_max;
-        self.published().is_some_and(|published| !select(&published.segments, bytes_max).is_empty())
+        self.published().is_some_and(|published| {
+            !select(&published.segments, bytes_max, &self.files).is_empty()
+        })
     }
 
     /// Returns the segments that can be merged now, and their generation.
@@ -159,13 +167,14 @@ impl OpenIndex {
             return None;
         }
 
-        let parts = select(&published.segments, state.bytes_max);
+        let parts = select(&published.segments, state.bytes_max, &self.files);
         (!parts.is_empty()).then_some((parts, published.generation))
     }
 
     /// Runs the next merge of large segments, if there is one.
     pub(crate) fn merge(&self) -> Result<()> {
         let Some((parts, generation)) = self.next_merge() else { return Ok(()) };
+        self.files.check_room(parts.iter().map(live_bytes).sum())?;
 
         // Damage must not be copied into a file with a valid checksum. It fails the index, whose
         // next attempt rebuilds the file.
@@ -175,7 +184,7 @@ impl OpenIndex {
         }
 
         let bytes = merge(&parts, true)?;
-        let merged = self.grant.account.enter(|| self.files.store(bytes))?;
+        let merged = self.grant.account.enter(|| self.files.store_merged(bytes))?;
 
         let mut state = self.merges.lock();
         state.finished = Some(Arc::new(FinishedMerge { parts, merged, generation }));
