@@ -8,6 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
+from pymongo import ReplaceOne
 from pymongo.collection import Collection
 from pymongo.database import Database
 from pymongo.errors import ExecutionTimeout, OperationFailure
@@ -175,6 +176,27 @@ def test_segment_is_written_once_the_disk_has_room(tmp_path: Path) -> None:
         (tmp_path / "ballast").unlink()
         eventually(lambda: server.data_files("search/*/*.segment"), "the segment's file")
         assert indexed_count(collection) == 5
+
+
+def test_updates_do_not_accumulate_in_memory_on_a_short_disk(tmp_path: Path) -> None:
+    def detail() -> dict:
+        return next(collection.list_search_indexes())["statusDetail"][0]
+
+    with small_disk(tmp_path) as directory, Server(directory=directory) as server, server.client() as client:
+        collection = client.db.c
+        collection.insert_many(text | {"_id": n} for n, text in enumerate(random_texts(45)))
+        collection.create_search_index({"definition": LONG_GRAMS})
+        assert indexed_count(collection) == 45
+        built_bytes = detail()["indexBytes"]
+        fill_disk(tmp_path / "ballast", 70 << 20)
+
+        # Each round leaves a segment of five documents, of which only one stays live.
+        texts = iter(random_texts(150))
+        for kept in range(4, 34):
+            collection.bulk_write([ReplaceOne({"_id": n}, next(texts)) for n in (0, 1, 2, 3, kept)])
+            assert indexed_count(collection) == 45
+
+        eventually(lambda: detail()["indexBytes"] < 2.5 * built_bytes, "merges to purge the replaced documents")
 
 
 def test_index_can_be_dropped_on_a_full_disk(tmp_path: Path) -> None:

@@ -2,7 +2,8 @@
 //!
 //! Indexing does not go through the log, so the rejection of writes on a full disk does not stop it. Files
 //! therefore use only the disk's spare space. Without any, new segments stay in memory, where the memory
-//! limits decide which index fails. Merges wait for space, and then write those segments.
+//! limits decide which index fails. Merges of files wait for space. When there is some,
+//! merges also write the segments in memory.
 
 use super::storage_error;
 use crate::memory::IndexingLimits;
@@ -40,9 +41,8 @@ impl SearchDirectory {
         SearchDirectory { path: self.path.join(name), spare_bytes: self.spare_bytes.clone() }
     }
 
-    fn check_room(&self, bytes: usize) -> io::Result<()> {
-        let fits = (self.spare_bytes)() >= bytes as u64;
-        if fits { Ok(()) } else { Err(ErrorKind::StorageFull.into()) }
+    fn has_room_for(&self, bytes: usize) -> bool {
+        (self.spare_bytes)() >= bytes as u64
     }
 
     /// Writes and syncs a new file. Fails with `StorageFull` unless all of it fits into the spare space.
@@ -52,7 +52,9 @@ impl SearchDirectory {
 
         let mut remaining = bytes.len();
         for part in bytes.chunks(WRITE_BYTES) {
-            self.check_room(remaining)?;
+            if !self.has_room_for(remaining) {
+                return Err(ErrorKind::StorageFull.into());
+            }
             file.write_all(part)?;
             remaining -= part.len();
         }
@@ -117,8 +119,9 @@ impl SegmentDirectory {
         }
     }
 
-    /// Stores the result of a merge. Fails if its file does not fit, so that the parts keep theirs.
-    pub(super) fn store_merged(&self, bytes: Vec<u8>) -> Result<Arc<IndexSegment>> {
+    /// Stores a segment that replaces files. Fails if its file does not fit, so that their content does
+    /// not move into memory.
+    pub(super) fn store_replacement(&self, bytes: Vec<u8>) -> Result<Arc<IndexSegment>> {
         match self.write_segment(&bytes)? {
             Some(segment) => Ok(segment),
             None => IndexSegment::in_memory(bytes).map(Arc::new),
@@ -144,10 +147,9 @@ impl SegmentDirectory {
         self.directory.as_ref().filter(|_| bytes >= SMALL_BYTES)
     }
 
-    /// Fails with `OutOfDiskSpace` if a segment of this size needs a file that does not fit.
-    pub(super) fn check_room(&self, bytes: usize) -> Result<()> {
-        let Some(directory) = self.directory_for(bytes) else { return Ok(()) };
-        directory.check_room(bytes).map_err(write_error)
+    /// Returns whether a segment of this size fits, or needs no file.
+    pub(super) fn has_room_for(&self, bytes: usize) -> bool {
+        self.directory_for(bytes).is_none_or(|directory| directory.has_room_for(bytes))
     }
 
     /// Returns whether a segment is in memory only because its file did not fit.

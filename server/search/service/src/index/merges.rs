@@ -125,18 +125,40 @@ fn select(
     bytes_max: usize,
     files: &SegmentDirectory,
 ) -> Vec<LiveSegment> {
-    let mut large = segments
+    let large = segments
         .iter()
         .filter(|part| !is_small(part) && (1..=bytes_max).contains(&live_bytes(part)));
-    let is_due = |part: &&LiveSegment| {
-        part.segment.needs_graph()
-            || files.awaits_file(&part.segment)
-            || part.live_count() < part.segment.documents() / 4 * 3
-    };
-    match by_size(large.clone(), SIZE_RATIO, bytes_max) {
-        parts if parts.is_empty() => large.find(is_due).cloned().into_iter().collect(),
+
+    let is_due = |part: &LiveSegment| needs_rewrite(part) || files.awaits_file(&part.segment);
+    let parts = select_among(large.clone(), bytes_max, is_due);
+    if files.has_room_for(parts.iter().map(live_bytes).sum()) {
+        return parts;
+    }
+
+    // Segments in memory are merged even without disk space, or their deleted documents would accumulate.
+    select_among(large.filter(|part| is_in_memory(part)), bytes_max, needs_rewrite)
+}
+
+/// Selects segments of similar size, or else a single one for which `is_due` holds.
+fn select_among<'a>(
+    mut candidates: impl Iterator<Item = &'a LiveSegment> + Clone,
+    bytes_max: usize,
+    is_due: impl Fn(&LiveSegment) -> bool,
+) -> Vec<LiveSegment> {
+    match by_size(candidates.clone(), SIZE_RATIO, bytes_max) {
+        parts if parts.is_empty() => {
+            candidates.find(|part| is_due(part)).cloned().into_iter().collect()
+        }
         parts => parts,
     }
+}
+
+fn needs_rewrite(part: &LiveSegment) -> bool {
+    part.segment.needs_graph() || part.live_count() < part.segment.documents() / 4 * 3
+}
+
+fn is_in_memory(part: &LiveSegment) -> bool {
+    part.segment.path().is_none()
 }
 
 impl OpenIndex {
@@ -174,7 +196,6 @@ impl OpenIndex {
     /// Runs the next merge of large segments, if there is one.
     pub(crate) fn merge(&self) -> Result<()> {
         let Some((parts, generation)) = self.next_merge() else { return Ok(()) };
-        self.files.check_room(parts.iter().map(live_bytes).sum())?;
 
         // Damage must not be copied into a file with a valid checksum. It fails the index, whose
         // next attempt rebuilds the file.
@@ -184,7 +205,13 @@ impl OpenIndex {
         }
 
         let bytes = merge(&parts, true)?;
-        let merged = self.grant.account.enter(|| self.files.store_merged(bytes))?;
+        let merged = self.grant.account.enter(|| {
+            if parts.iter().all(is_in_memory) {
+                self.files.store(bytes)
+            } else {
+                self.files.store_replacement(bytes)
+            }
+        })?;
 
         let mut state = self.merges.lock();
         state.finished = Some(Arc::new(FinishedMerge { parts, merged, generation }));
