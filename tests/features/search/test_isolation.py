@@ -1,8 +1,10 @@
 """Expensive definitions, documents and queries affect neither the process nor other databases."""
 
+import os
 import random
 import re
 import string
+import subprocess
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -18,7 +20,7 @@ from harness.programs import http, reserve_port
 from harness.server import TEST_COMMANDS, Client, Server
 from harness.waiting import TIMEOUT, eventually
 
-INDEX_FAILED, DISK_FULL = 7500001, 7100010
+INDEX_FAILED, MERGE_FAILED, DISK_FULL = 7500001, 7500003, 7100010
 DYNAMIC = {"mappings": {"dynamic": True}}
 TEA = {"$search": {"text": {"query": "tea", "path": "t"}}}
 
@@ -92,6 +94,10 @@ def indexed_count(collection: Collection) -> int:
 
 def statuses(collection: Collection) -> set[str]:
     return {index["status"] for index in collection.list_search_indexes()}
+
+
+def detail_of(collection: Collection) -> dict:
+    return next(collection.list_search_indexes())["statusDetail"][0]
 
 
 def failure_of(collection: Collection) -> str:
@@ -179,15 +185,12 @@ def test_segment_is_written_once_the_disk_has_room(tmp_path: Path) -> None:
 
 
 def test_updates_do_not_accumulate_in_memory_on_a_short_disk(tmp_path: Path) -> None:
-    def detail() -> dict:
-        return next(collection.list_search_indexes())["statusDetail"][0]
-
     with small_disk(tmp_path) as directory, Server(directory=directory) as server, server.client() as client:
         collection = client.db.c
         collection.insert_many(text | {"_id": n} for n, text in enumerate(random_texts(45)))
         collection.create_search_index({"definition": LONG_GRAMS})
         assert indexed_count(collection) == 45
-        built_bytes = detail()["indexBytes"]
+        built_bytes = detail_of(collection)["indexBytes"]
         fill_disk(tmp_path / "ballast", 70 << 20)
 
         # Each round leaves a segment of five documents, of which only one stays live.
@@ -196,7 +199,40 @@ def test_updates_do_not_accumulate_in_memory_on_a_short_disk(tmp_path: Path) -> 
             collection.bulk_write([ReplaceOne({"_id": n}, next(texts)) for n in (0, 1, 2, 3, kept)])
             assert indexed_count(collection) == 45
 
-        eventually(lambda: detail()["indexBytes"] < 2.5 * built_bytes, "merges to purge the replaced documents")
+        assert detail_of(collection)["indexBytes"] < 2.5 * built_bytes
+
+
+def test_merged_segments_in_memory_count_for_their_index() -> None:
+    with Server("--storageEngine=inMemory") as server, server.client() as client:
+        collection = client.db.c
+        collection.insert_many(random_texts(5))
+        collection.create_search_index({"definition": LONG_GRAMS})
+        for count in range(6, 12):
+            collection.insert_many(random_texts(count))
+            indexed_count(collection)
+        eventually(lambda: not detail_of(collection)["merging"], "the merges")
+
+        detail = detail_of(collection)
+        assert detail["segments"] < 7
+        assert detail["memoryBytes"] >= detail["indexBytes"]
+
+
+def test_merge_backs_off_if_a_file_cannot_be_created_despite_free_space(tmp_path: Path) -> None:
+    with small_disk(tmp_path) as directory, Server(directory=directory) as server, server.client() as client:
+        collection = indexed(client.db.c, LONG_GRAMS)
+        inodes = os.statvfs(tmp_path)
+        limit = f"remount,nr_inodes={inodes.f_files - inodes.f_ffree + 8}"
+        subprocess.run(["mount", "-o", limit, tmp_path], check=True)
+        for n in range(os.statvfs(tmp_path).f_ffree):
+            (tmp_path / f"ballast{n}").touch()
+
+        collection.insert_many(random_texts(10))
+        assert indexed_count(collection) == 11
+        assert "add disk space" in server.wait_for_log(MERGE_FAILED, TIMEOUT)["attr"]["error"]
+
+        for ballast in tmp_path.glob("ballast*"):
+            ballast.unlink()
+        eventually(lambda: server.data_files("search/*/*.segment"), "the segment's file")
 
 
 def test_index_can_be_dropped_on_a_full_disk(tmp_path: Path) -> None:

@@ -2,8 +2,7 @@
 //!
 //! Indexing does not go through the log, so the rejection of writes on a full disk does not stop it. Files
 //! therefore use only the disk's spare space. Without any, new segments stay in memory, where the memory
-//! limits decide which index fails. Merges of files wait for space. When there is some,
-//! merges also write the segments in memory.
+//! limits decide which index fails. Merges wait for space, and then write those segments.
 
 use super::storage_error;
 use crate::memory::IndexingLimits;
@@ -119,17 +118,8 @@ impl SegmentDirectory {
         }
     }
 
-    /// Stores a segment that replaces files. Fails if its file does not fit, so that their content does
-    /// not move into memory.
-    pub(super) fn store_replacement(&self, bytes: Vec<u8>) -> Result<Arc<IndexSegment>> {
-        match self.write_segment(&bytes)? {
-            Some(segment) => Ok(segment),
-            None => IndexSegment::in_memory(bytes).map(Arc::new),
-        }
-    }
-
     /// Returns `None` if the segment needs no file. Fails with `OutOfDiskSpace` if the file does not fit.
-    fn write_segment(&self, bytes: &[u8]) -> Result<Option<Arc<IndexSegment>>> {
+    pub(super) fn write_segment(&self, bytes: &[u8]) -> Result<Option<Arc<IndexSegment>>> {
         let Some(directory) = self.directory_for(bytes.len()) else { return Ok(None) };
 
         let temporary = directory.path.join(ObjectId::new().to_hex());

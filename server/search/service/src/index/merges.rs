@@ -88,6 +88,21 @@ impl Writer {
         Ok(())
     }
 
+    /// Rewrites the segments that found no disk space, if many of their documents are deleted. Updates alone
+    /// would otherwise exhaust the index's memory while merges wait for space or for a worker.
+    pub(super) fn purge_segments_in_memory(&mut self, index: &OpenIndex) -> Result<()> {
+        let is_due = |part: &&LiveSegment| {
+            index.files.awaits_file(&part.segment)
+                && has_many_deletions(part)
+                && live_bytes(part) <= index.limits.segment
+        };
+        while let Some(part) = self.segments.iter().find(is_due).cloned() {
+            let parts = [part];
+            self.replace(&parts, index.files.store(merge(&parts, false)?)?, 0);
+        }
+        Ok(())
+    }
+
     /// Applies a finished merge, or discards it if it is outdated. Returns whether there was one.
     pub(super) fn adopt_merge(&mut self, index: &OpenIndex) -> bool {
         let Some(finished) = index.merges.lock().finished.clone() else { return false };
@@ -99,7 +114,8 @@ impl Writer {
         true
     }
 
-    /// Carries over the deletions that happened during the merge.
+    /// Carries over the deletions that happened during the merge. A part that has been removed or
+    /// rewritten since counts as deleted.
     fn replace(&mut self, parts: &[LiveSegment], merged: Arc<IndexSegment>, position: usize) {
         let (mut merged, mut first) = (LiveSegment::all_of(merged), 0);
         for part in parts {
@@ -119,46 +135,28 @@ impl Writer {
     }
 }
 
-/// Selects the large segments to merge next.
+/// Selects the large segments to merge next, or none if the disk has no room for the result.
 fn select(
     segments: &[LiveSegment],
     bytes_max: usize,
     files: &SegmentDirectory,
 ) -> Vec<LiveSegment> {
-    let large = segments
+    let mut large = segments
         .iter()
         .filter(|part| !is_small(part) && (1..=bytes_max).contains(&live_bytes(part)));
-
-    let is_due = |part: &LiveSegment| needs_rewrite(part) || files.awaits_file(&part.segment);
-    let parts = select_among(large.clone(), bytes_max, is_due);
-    if files.has_room_for(parts.iter().map(live_bytes).sum()) {
-        return parts;
-    }
-
-    // Segments in memory are merged even without disk space, or their deleted documents would accumulate.
-    select_among(large.filter(|part| is_in_memory(part)), bytes_max, needs_rewrite)
-}
-
-/// Selects segments of similar size, or else a single one for which `is_due` holds.
-fn select_among<'a>(
-    mut candidates: impl Iterator<Item = &'a LiveSegment> + Clone,
-    bytes_max: usize,
-    is_due: impl Fn(&LiveSegment) -> bool,
-) -> Vec<LiveSegment> {
-    match by_size(candidates.clone(), SIZE_RATIO, bytes_max) {
-        parts if parts.is_empty() => {
-            candidates.find(|part| is_due(part)).cloned().into_iter().collect()
-        }
+    let is_due = |part: &&LiveSegment| {
+        has_many_deletions(part) || part.segment.needs_graph() || files.awaits_file(&part.segment)
+    };
+    let parts = match by_size(large.clone(), SIZE_RATIO, bytes_max) {
+        parts if parts.is_empty() => large.find(is_due).cloned().into_iter().collect(),
         parts => parts,
-    }
+    };
+
+    if files.has_room_for(parts.iter().map(live_bytes).sum()) { parts } else { Vec::new() }
 }
 
-fn needs_rewrite(part: &LiveSegment) -> bool {
-    part.segment.needs_graph() || part.live_count() < part.segment.documents() / 4 * 3
-}
-
-fn is_in_memory(part: &LiveSegment) -> bool {
-    part.segment.path().is_none()
+fn has_many_deletions(part: &LiveSegment) -> bool {
+    part.live_count() < part.segment.documents() / 4 * 3
 }
 
 impl OpenIndex {
@@ -205,12 +203,10 @@ impl OpenIndex {
         }
 
         let bytes = merge(&parts, true)?;
-        let merged = self.grant.account.enter(|| {
-            if parts.iter().all(is_in_memory) {
-                self.files.store(bytes)
-            } else {
-                self.files.store_replacement(bytes)
-            }
+        let merged = self.grant.account.enter(|| match self.files.write_segment(&bytes)? {
+            Some(segment) => Ok(segment),
+            // A copy counts for the index, so that the ledger knows what revoking its grant frees.
+            None => IndexSegment::in_memory(bytes.clone()).map(Arc::new),
         })?;
 
         let mut state = self.merges.lock();

@@ -80,6 +80,7 @@ impl Writer {
         self.segments
             .extract_if(.., |part| part.live_count() == 0)
             .for_each(|part| files::remove(&part.segment));
+        self.purge_segments_in_memory(index)?;
         self.merge_small_segments(index, 0)?;
 
         index.publish(Published {
