@@ -10,6 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
+from bson.binary import Binary, BinaryVectorDtype
 from pymongo import ReplaceOne
 from pymongo.collection import Collection
 from pymongo.database import Database
@@ -72,7 +73,7 @@ def metric(port: int, name: str) -> int:
 
 
 def deep_paths(count: int) -> dict:
-    """A definition that needs about 40 kB of memory for each path."""
+    """A definition that needs about 30 kB of memory for each path."""
     return {"mappings": {"fields": {f"f{n}" + ".a" * 48: {"type": "date"} for n in range(count)}}}
 
 
@@ -122,7 +123,7 @@ def test_small_limit_still_indexes_many_documents_in_each_step(client: Client) -
 def test_index_over_its_limit_fails_and_can_be_updated_or_dropped(
     server: Server, client: Client, metrics_port: int
 ) -> None:
-    collection = indexed(client.hostile.c, deep_paths(2000))
+    collection = indexed(client.hostile.c, deep_paths(2500))
     assert "the index needs more than 64 MB" in failure_of(collection)
     assert "64 MB" in server.wait_for_log(INDEX_FAILED)["attr"]["error"]
     assert metric(metrics_port, "failed_indexes") == 1
@@ -133,13 +134,43 @@ def test_index_over_its_limit_fails_and_can_be_updated_or_dropped(
     assert len(list(collection.aggregate([TEA]))) == 1
 
     # If an update fails, the previous version keeps serving.
-    collection.update_search_index("default", deep_paths(2000))
+    collection.update_search_index("default", deep_paths(2500))
     assert failure_of(collection)
     assert len(list(collection.aggregate([TEA]))) == 1
 
     collection.drop_search_index("default")
     eventually(lambda: metric(metrics_port, "failed_indexes") == 0, "the index to be removed")
     eventually(lambda: metric(metrics_port, "memory_bytes") < 4 << 20, "its memory to be freed")
+
+
+def test_small_index_is_updated_while_many_databases_use_their_share(client: Client) -> None:
+    small = indexed(client.small.c, DYNAMIC)
+    hostile = [client[f"hostile{n}"].create_collection("c") for n in range(26)]
+    for collection in hostile:
+        collection.create_search_index({"definition": deep_paths(200)})
+    eventually(lambda: any(statuses(collection) == {"FAILED"} for collection in hostile), "the memory to be used up")
+
+    for count in range(2, 20):
+        small.insert_one({"t": "tea"})
+        assert len(list(small.aggregate([TEA]))) == count
+
+
+def test_segments_do_not_accumulate_while_other_databases_build_graphs(client: Client) -> None:
+    numbers = random.Random(1)
+    vectors = [Binary.from_vector([numbers.randrange(-99, 99) for _ in range(512)], BinaryVectorDtype.INT8) for _ in range(12_000)]
+    field = {"type": "vector", "path": "v", "numDimensions": 512, "similarity": "euclidean"}
+    slow_graph = {"fields": [field | {"hnswOptions": {"maxEdges": 64, "numEdgeCandidates": 3200}}]}
+    for collection in (client.first.c, client.second.c):
+        collection.insert_many({"v": vector} for vector in vectors)
+        collection.create_search_index({"type": "vectorSearch", "definition": slow_graph})
+
+    # Each round adds a segment of 0.4 MB.
+    collection = indexed(client.db.c, LONG_GRAMS)
+    texts = random_texts(4 * 60)
+    for start in range(0, len(texts), 4):
+        collection.insert_many(texts[start : start + 4])
+        assert indexed_count(collection) == 1 + start + 4
+    assert detail_of(collection)["segments"] < 50
 
 
 def test_index_that_does_not_fit_on_the_disk_stops_neither_writes_nor_other_indexes(tmp_path: Path) -> None:

@@ -5,18 +5,28 @@
 //!
 //! The writer merges small segments itself. A separate job merges large ones from the published
 //! state, and the writer adopts the result at the end of a pass. Neither waits for the other.
+//! That job can be delayed for long by graph builds, also of other databases. The writer then merges
+//! the backlog without graphs, so that segments and deleted documents do not accumulate.
 
 use super::OpenIndex;
 use super::files::{self, SMALL_BYTES, SegmentDirectory};
 use super::writer::Writer;
+use quire_allocator::unattributed;
 use quire_errors::{Code, CommandError, Result};
 use quire_inverted_index::{IndexSegment, LiveSegment, merge};
 use quire_query::interruption::checkpoint;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 const SMALL_SEGMENTS_MAX: usize = 12;
+
+/// The largest segment that the writer produces by merging several. It bounds the delay of an update.
+const WRITER_MERGE_BYTES: usize = 16 * SMALL_BYTES;
+
+/// The writer leaves this many segments that it could merge to the merge job.
+const BACKLOG_SEGMENTS_MAX: usize = 32;
+
 const RETRY_DELAY: Duration = Duration::from_secs(10);
 
 /// A segment is merged with all smaller ones unless it is this many times as large as they are.
@@ -26,6 +36,8 @@ const SIZE_RATIO: usize = 3;
 pub(super) struct MergeState {
     /// Stays set until it is published, so that the next merge does not select the same segments.
     finished: Option<Arc<FinishedMerge>>,
+    /// The parts of the running or finished merge, which the writer's merges of the backlog leave alone.
+    parts: Vec<Weak<IndexSegment>>,
     failed_at: Option<Instant>,
     /// The size limit for the next merge, which is reduced while memory is short.
     bytes_max: usize,
@@ -33,7 +45,7 @@ pub(super) struct MergeState {
 
 impl MergeState {
     pub fn new(bytes_max: usize) -> MergeState {
-        MergeState { finished: None, failed_at: None, bytes_max }
+        MergeState { finished: None, parts: Vec::new(), failed_at: None, bytes_max }
     }
 }
 
@@ -81,11 +93,28 @@ impl Writer {
             return Ok(());
         }
 
-        let parts = by_size(small, 1, 16 * SMALL_BYTES);
-        if !parts.is_empty() {
-            self.replace(&parts, index.files.store(merge(&parts, false)?)?, kept);
+        let parts = by_size(small, 1, WRITER_MERGE_BYTES);
+        self.merge_without_graphs(index, &parts, kept)
+    }
+
+    /// Merges some segments if the merge job has fallen behind.
+    pub(super) fn merge_backlog(&mut self, index: &OpenIndex) -> Result<()> {
+        let taken = index.merges.lock().parts.clone();
+        let is_taken = |part: &LiveSegment| {
+            taken.iter().any(|segment| segment.as_ptr() == Arc::as_ptr(&part.segment))
+        };
+        let backlog = self.segments.iter().filter(|part| {
+            !is_small(part) && live_bytes(part) <= WRITER_MERGE_BYTES / 2 && !is_taken(part)
+        });
+        if backlog.clone().count() <= BACKLOG_SEGMENTS_MAX {
+            return Ok(());
         }
-        Ok(())
+
+        // Without disk space, this would move the content of files into memory.
+        let has_room = index.files.has_room_for(WRITER_MERGE_BYTES);
+        let candidates = backlog.filter(|part| has_room || part.segment.path().is_none());
+        let parts = by_size(candidates, 1, WRITER_MERGE_BYTES);
+        self.merge_without_graphs(index, &parts, 0)
     }
 
     /// Rewrites the segments that found no disk space, if many of their documents are deleted. Updates alone
@@ -97,8 +126,20 @@ impl Writer {
                 && live_bytes(part) <= index.limits.segment
         };
         while let Some(part) = self.segments.iter().find(is_due).cloned() {
-            let parts = [part];
-            self.replace(&parts, index.files.store(merge(&parts, false)?)?, 0);
+            self.merge_without_graphs(index, &[part], 0)?;
+        }
+        Ok(())
+    }
+
+    fn merge_without_graphs(
+        &mut self,
+        index: &OpenIndex,
+        parts: &[LiveSegment],
+        position: usize,
+    ) -> Result<()> {
+        if !parts.is_empty() {
+            let merged = index.files.store(merge(parts, false)?)?;
+            self.replace(parts, merged, position);
         }
         Ok(())
     }
@@ -165,7 +206,9 @@ impl OpenIndex {
     }
 
     pub(super) fn allow_next_merge(&self) {
-        self.merges.lock().finished = None;
+        let mut state = self.merges.lock();
+        state.finished = None;
+        state.parts.clear();
     }
 
     /// Returns whether a merge is due, running, or not yet published.
@@ -194,6 +237,9 @@ impl OpenIndex {
     /// Runs the next merge of large segments, if there is one.
     pub(crate) fn merge(&self) -> Result<()> {
         let Some((parts, generation)) = self.next_merge() else { return Ok(()) };
+        let taken =
+            unattributed(|| parts.iter().map(|part| Arc::downgrade(&part.segment)).collect());
+        self.merges.lock().parts = taken;
 
         // Damage must not be copied into a file with a valid checksum. It fails the index, whose
         // next attempt rebuilds the file.
@@ -218,6 +264,7 @@ impl OpenIndex {
     /// Delays the next merge, and makes it smaller if this one lacked memory.
     pub(crate) fn note_failed_merge(&self, error: &CommandError) {
         let mut state = self.merges.lock();
+        state.parts.clear();
         state.failed_at = Some(Instant::now());
         if error.code() == Code::ExceededMemoryLimit {
             state.bytes_max = (state.bytes_max / 2).max(8 * SMALL_BYTES);

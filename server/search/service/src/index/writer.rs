@@ -8,6 +8,7 @@ use super::open_index::Published;
 use super::synonyms::CompiledSynonyms;
 use super::{OpenIndex, files, storage_error};
 use crate::extraction::extract;
+use quire_allocator::unattributed;
 use quire_bson::RawDoc;
 use quire_documents::{Direction, Range, ReadView};
 use quire_errors::Result;
@@ -81,6 +82,7 @@ impl Writer {
             .extract_if(.., |part| part.live_count() == 0)
             .for_each(|part| files::remove(&part.segment));
         self.purge_segments_in_memory(index)?;
+        self.merge_backlog(index)?;
         self.merge_small_segments(index, 0)?;
 
         index.publish(Published {
@@ -176,12 +178,9 @@ impl Step<'_> {
     fn add(&mut self, key: &[u8], fingerprint: u64, doc: RawDoc<'_>) -> Result<()> {
         let builder = match &mut self.builder {
             Some(builder) => builder,
-            empty => {
-                let builder = empty.insert(SegmentBuilder::new()?);
-                // An empty builder reserves megabytes, which must not end the step after one document.
-                self.bytes_max = self.index.grant.account.bytes() + self.index.limits.step;
-                builder
-            }
+            // An empty builder reserves about 9 MB, which would make a small index look like a large one.
+            // Each worker has at most one builder, so their total is bounded.
+            empty => empty.insert(unattributed(SegmentBuilder::new)?),
         };
 
         let extracted = extract(&self.index.definition, doc)?;
