@@ -155,7 +155,8 @@ def test_small_index_is_updated_while_many_databases_use_their_share(client: Cli
         assert len(list(small.aggregate([TEA]))) == count
 
 
-def test_segments_do_not_accumulate_while_other_databases_build_graphs(client: Client) -> None:
+def occupy_merge_workers(client: Client) -> None:
+    """Starts two databases' graph builds, which take minutes."""
     numbers = random.Random(1)
     vectors = [Binary.from_vector([numbers.randrange(-99, 99) for _ in range(512)], BinaryVectorDtype.INT8) for _ in range(12_000)]
     field = {"type": "vector", "path": "v", "numDimensions": 512, "similarity": "euclidean"}
@@ -163,6 +164,10 @@ def test_segments_do_not_accumulate_while_other_databases_build_graphs(client: C
     for collection in (client.first.c, client.second.c):
         collection.insert_many({"v": vector} for vector in vectors)
         collection.create_search_index({"type": "vectorSearch", "definition": slow_graph})
+
+
+def test_segments_do_not_accumulate_while_other_databases_build_graphs(client: Client) -> None:
+    occupy_merge_workers(client)
 
     # Each round adds a segment of 0.4 MB.
     collection = indexed(client.db.c, LONG_GRAMS)
@@ -215,22 +220,31 @@ def test_segment_is_written_once_the_disk_has_room(tmp_path: Path) -> None:
         assert indexed_count(collection) == 5
 
 
+def assert_updates_do_not_accumulate(collection: Collection) -> None:
+    collection.insert_many(text | {"_id": n} for n, text in enumerate(random_texts(45)))
+    collection.create_search_index({"definition": LONG_GRAMS})
+    assert indexed_count(collection) == 45
+    built_bytes = detail_of(collection)["indexBytes"]
+
+    # Each round leaves a segment of five documents, of which only one stays live.
+    texts = iter(random_texts(150))
+    for kept in range(4, 34):
+        collection.bulk_write([ReplaceOne({"_id": n}, next(texts)) for n in (0, 1, 2, 3, kept)])
+        assert indexed_count(collection) == 45
+
+    assert detail_of(collection)["indexBytes"] < 2.5 * built_bytes
+
+
 def test_updates_do_not_accumulate_in_memory_on_a_short_disk(tmp_path: Path) -> None:
     with small_disk(tmp_path) as directory, Server(directory=directory) as server, server.client() as client:
-        collection = client.db.c
-        collection.insert_many(text | {"_id": n} for n, text in enumerate(random_texts(45)))
-        collection.create_search_index({"definition": LONG_GRAMS})
-        assert indexed_count(collection) == 45
-        built_bytes = detail_of(collection)["indexBytes"]
         fill_disk(tmp_path / "ballast", 70 << 20)
+        assert_updates_do_not_accumulate(client.db.c)
 
-        # Each round leaves a segment of five documents, of which only one stays live.
-        texts = iter(random_texts(150))
-        for kept in range(4, 34):
-            collection.bulk_write([ReplaceOne({"_id": n}, next(texts)) for n in (0, 1, 2, 3, kept)])
-            assert indexed_count(collection) == 45
 
-        assert detail_of(collection)["indexBytes"] < 2.5 * built_bytes
+def test_updates_do_not_accumulate_without_a_disk_while_other_databases_build_graphs() -> None:
+    with Server("--storageEngine=inMemory") as server, server.client() as client:
+        occupy_merge_workers(client)
+        assert_updates_do_not_accumulate(client.db.c)
 
 
 def test_merged_segments_in_memory_count_for_their_index() -> None:

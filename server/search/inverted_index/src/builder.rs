@@ -29,6 +29,17 @@ pub struct IndexedDocument {
     pub vectors: Vec<(String, ColumnOptions, Vector)>,
 }
 
+impl IndexedDocument {
+    /// Estimates the document's size in a segment, before compression.
+    fn weight(&self) -> u32 {
+        const ROW_BYTES: usize = 32;
+
+        let terms: usize = self.terms.iter().map(|(term, _)| term.len()).sum();
+        let vectors: usize = self.vectors.iter().map(|(.., vector)| vector.dimensions()).sum();
+        u32::try_from(ROW_BYTES + terms + vectors).unwrap_or(u32::MAX)
+    }
+}
+
 pub(crate) fn settings() -> IndexSettings {
     IndexSettings { docstore_compress_dedicated_thread: false, ..IndexSettings::default() }
 }
@@ -77,7 +88,9 @@ impl SegmentBuilder {
         entries: Vec<IndexedDocument>,
     ) -> Result<()> {
         let count = entries.len();
-        for (n, IndexedDocument { mut terms, vectors }) in entries.into_iter().enumerate() {
+        for (n, entry) in entries.into_iter().enumerate() {
+            let weight = entry.weight();
+            let IndexedDocument { mut terms, vectors } = entry;
             for (name, options, vector) in vectors {
                 let column =
                     self.vectors.entry(name).or_insert_with(|| ColumnBuilder::new(options));
@@ -88,7 +101,7 @@ impl SegmentBuilder {
             placeholder.add_text(TERMS, "");
             self.feed
                 .supply(terms, || self.writer.add_document(placeholder).map_err(write_error))?;
-            self.rows.push(if n + 1 == count { key } else { &[] }, fingerprint);
+            self.rows.push(if n + 1 == count { key } else { &[] }, fingerprint, weight);
         }
         Ok(())
     }

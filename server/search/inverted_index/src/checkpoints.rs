@@ -81,7 +81,11 @@ pub(crate) struct InterruptibleDirectory(RamDirectory);
 
 impl Directory for InterruptibleDirectory {
     fn open_write(&self, path: &Path) -> Result<WritePtr, OpenWriteError> {
-        Ok(BufWriter::new(Box::new(InterruptibleFile(self.0.open_write(path)?))))
+        // A term of 32 kB may add only a few bytes, so even a small buffer can take long to fill.
+        const BUFFER_BYTES: usize = 256;
+
+        let file = InterruptibleFile(self.0.open_write(path)?);
+        Ok(BufWriter::with_capacity(BUFFER_BYTES, Box::new(file)))
     }
 
     fn get_file_handle(&self, path: &Path) -> Result<Arc<dyn FileHandle>, OpenReadError> {
@@ -189,6 +193,21 @@ mod tests {
             is_interrupted(*checkpoints, || builder.finish())
         });
         assert!(interrupted.count() > 8);
+    }
+
+    #[test]
+    fn finishing_is_interruptible_if_terms_compress_well() {
+        let checkpoints = |count: u32| {
+            let terms = (0..count).map(|n| (format!("{n:04}{}", "a".repeat(100)), 0)).collect();
+            let mut builder = SegmentBuilder::new().unwrap();
+            builder.add(b"key", 0, vec![IndexedDocument { terms, vectors: Vec::new() }]).unwrap();
+
+            let countdown = Arc::new(Countdown(i32::MAX.into()));
+            supervised(&mut Some(countdown.clone()), || builder.finish()).unwrap();
+            i32::MAX - countdown.0.load(Ordering::Relaxed)
+        };
+
+        assert!(checkpoints(2001) - checkpoints(1) >= 15);
     }
 
     #[test]

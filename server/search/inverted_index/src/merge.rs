@@ -29,7 +29,8 @@ pub fn merge(parts: &[LiveSegment], builds_graphs: bool) -> Result<Vec<u8>> {
         for doc in part.live_documents() {
             checkpoint()?;
             numbers[doc as usize] = rows.count();
-            rows.push(part.segment.rows.key(doc), part.segment.rows.fingerprint(doc));
+            let table = &part.segment.rows;
+            rows.push(table.key(doc), table.fingerprint(doc), table.weight(doc));
         }
         renumberings.push(numbers);
     }

@@ -9,7 +9,7 @@ use twox_hash::XxHash3_64;
 
 /// Part of each index's directory name. Increment it when segments, terms or analysers change, and
 /// every member rebuilds its indexes.
-const FORMAT: u32 = 2;
+const FORMAT: u32 = 3;
 
 #[derive(Clone, Copy)]
 pub struct StoredIndex<'a> {

@@ -15,14 +15,18 @@ use quire_allocator::unattributed;
 use quire_errors::{Code, CommandError, Result};
 use quire_inverted_index::{IndexSegment, LiveSegment, merge};
 use quire_query::interruption::checkpoint;
+use std::cmp::Reverse;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 const SMALL_SEGMENTS_MAX: usize = 12;
 
-/// The largest segment that the writer produces by merging several. It bounds the delay of an update.
-const WRITER_MERGE_BYTES: usize = 16 * SMALL_BYTES;
+/// Limits the [cost](LiveSegment::merge_cost) of the writer's merges, during which other databases may wait for its worker.
+const WRITER_MERGE_COST: usize = 16 * SMALL_BYTES;
+
+/// Limits the cost of one pass's purges to about that of indexing the largest document.
+const PURGE_COST: usize = 16 << 20;
 
 /// The writer leaves this many segments that it could merge to the merge job.
 const BACKLOG_SEGMENTS_MAX: usize = 32;
@@ -36,7 +40,7 @@ const SIZE_RATIO: usize = 3;
 pub(super) struct MergeState {
     /// Stays set until it is published, so that the next merge does not select the same segments.
     finished: Option<Arc<FinishedMerge>>,
-    /// The parts of the running or finished merge, which the writer's merges of the backlog leave alone.
+    /// The parts of the running or finished merge, which the writer leaves alone.
     parts: Vec<Weak<IndexSegment>>,
     failed_at: Option<Instant>,
     /// The size limit for the next merge, which is reduced while memory is short.
@@ -55,34 +59,38 @@ struct FinishedMerge {
     generation: u64,
 }
 
+/// Returns whether merging a segment is left to the writer.
 fn is_small(part: &&LiveSegment) -> bool {
-    part.segment.bytes() < SMALL_BYTES
+    part.segment.bytes() < SMALL_BYTES && part.merge_cost() < WRITER_MERGE_COST / 4
 }
 
-fn live_bytes(part: &LiveSegment) -> usize {
-    (part.segment.bytes() * part.live_count() as usize)
-        .div_ceil(part.segment.documents().max(1) as usize)
+fn is_in_memory(part: &LiveSegment) -> bool {
+    part.segment.path().is_none()
 }
 
-/// Returns at least two segments, largest first, or none.
+/// Returns at least two segments, largest first, or none. Their total size is at most `size_max`.
 fn by_size<'a>(
     parts: impl Iterator<Item = &'a LiveSegment>,
+    size_of: fn(&LiveSegment) -> usize,
     ratio: usize,
-    bytes_max: usize,
+    size_max: usize,
 ) -> Vec<LiveSegment> {
-    let mut parts: Vec<_> =
-        parts.filter(|it| (1..=bytes_max / 2).contains(&live_bytes(it))).collect();
-    parts.sort_by_key(|it| std::cmp::Reverse(live_bytes(it)));
-    let (mut smaller, mut total) = (parts.iter().map(|it| live_bytes(it)).sum::<usize>(), 0);
+    let mut parts: Vec<_> = parts.filter(|it| (1..=size_max / 2).contains(&size_of(it))).collect();
+    parts.sort_by_key(|it| Reverse(size_of(it)));
+    let (mut smaller, mut total) = (parts.iter().map(|it| size_of(it)).sum::<usize>(), 0);
     let candidates = parts.into_iter().skip_while(|it| {
-        smaller -= live_bytes(it);
-        live_bytes(it) > ratio * smaller
+        smaller -= size_of(it);
+        size_of(it) > ratio * smaller
     });
     let fitting = candidates.take_while(|it| {
-        total += live_bytes(it);
-        total <= bytes_max
+        total += size_of(it);
+        total <= size_max
     });
     fitting.cloned().collect()
+}
+
+fn select_for_writer<'a>(parts: impl Iterator<Item = &'a LiveSegment>) -> Vec<LiveSegment> {
+    by_size(parts, LiveSegment::merge_cost, 1, WRITER_MERGE_COST)
 }
 
 impl Writer {
@@ -93,42 +101,47 @@ impl Writer {
             return Ok(());
         }
 
-        let parts = by_size(small, 1, WRITER_MERGE_BYTES);
+        let parts = select_for_writer(small);
         self.merge_without_graphs(index, &parts, kept)
     }
 
     /// Merges some segments if the merge job has fallen behind.
     pub(super) fn merge_backlog(&mut self, index: &OpenIndex) -> Result<()> {
-        let taken = index.merges.lock().parts.clone();
-        let is_taken = |part: &LiveSegment| {
-            taken.iter().any(|segment| segment.as_ptr() == Arc::as_ptr(&part.segment))
-        };
-        let backlog = self.segments.iter().filter(|part| {
-            !is_small(part) && live_bytes(part) <= WRITER_MERGE_BYTES / 2 && !is_taken(part)
-        });
-        if backlog.clone().count() <= BACKLOG_SEGMENTS_MAX {
+        let mut backlog = self.large_segments_not_being_merged(index);
+        backlog.retain(|part| part.merge_cost() <= WRITER_MERGE_COST / 2);
+        if backlog.len() <= BACKLOG_SEGMENTS_MAX {
             return Ok(());
         }
 
         // Without disk space, this would move the content of files into memory.
-        let has_room = index.files.has_room_for(WRITER_MERGE_BYTES);
-        let candidates = backlog.filter(|part| has_room || part.segment.path().is_none());
-        let parts = by_size(candidates, 1, WRITER_MERGE_BYTES);
-        self.merge_without_graphs(index, &parts, 0)
+        if !index.files.has_room_for(WRITER_MERGE_COST) {
+            backlog.retain(is_in_memory);
+        }
+        self.merge_without_graphs(index, &select_for_writer(backlog.iter()), 0)
     }
 
-    /// Rewrites the segments that found no disk space, if many of their documents are deleted. Updates alone
+    /// Rewrites the segments that have no file, if many of their documents are deleted. Updates alone
     /// would otherwise exhaust the index's memory while merges wait for space or for a worker.
     pub(super) fn purge_segments_in_memory(&mut self, index: &OpenIndex) -> Result<()> {
-        let is_due = |part: &&LiveSegment| {
-            index.files.awaits_file(&part.segment)
-                && has_many_deletions(part)
-                && live_bytes(part) <= index.limits.segment
-        };
-        while let Some(part) = self.segments.iter().find(is_due).cloned() {
-            self.merge_without_graphs(index, &[part], 0)?;
+        let mut due = self.large_segments_not_being_merged(index);
+        due.retain(|part| is_in_memory(part) && has_many_deletions(part));
+        due.sort_by_key(|part| Reverse(part.segment.bytes() - part.live_bytes()));
+
+        // The published state keeps the old segments until the pass ends, so the rest wait for the next one.
+        let mut budget = index.limits.segment.min(PURGE_COST);
+        for part in due {
+            if let Some(remaining) = budget.checked_sub(part.merge_cost()) {
+                budget = remaining;
+                self.merge_without_graphs(index, &[part], 0)?;
+            }
         }
         Ok(())
+    }
+
+    fn large_segments_not_being_merged(&self, index: &OpenIndex) -> Vec<LiveSegment> {
+        let taken: Vec<_> = index.merges.lock().parts.iter().map(Weak::as_ptr).collect();
+        let is_free = |part: &&LiveSegment| !taken.contains(&Arc::as_ptr(&part.segment));
+        self.segments.iter().filter(|part| !is_small(part)).filter(is_free).cloned().collect()
     }
 
     fn merge_without_graphs(
@@ -184,20 +197,25 @@ fn select(
 ) -> Vec<LiveSegment> {
     let mut large = segments
         .iter()
-        .filter(|part| !is_small(part) && (1..=bytes_max).contains(&live_bytes(part)));
+        .filter(|part| !is_small(part) && (1..=bytes_max).contains(&part.live_bytes()));
     let is_due = |part: &&LiveSegment| {
         has_many_deletions(part) || part.segment.needs_graph() || files.awaits_file(&part.segment)
     };
-    let parts = match by_size(large.clone(), SIZE_RATIO, bytes_max) {
+    let parts = match by_size(large.clone(), LiveSegment::live_bytes, SIZE_RATIO, bytes_max) {
         parts if parts.is_empty() => large.find(is_due).cloned().into_iter().collect(),
         parts => parts,
     };
 
-    if files.has_room_for(parts.iter().map(live_bytes).sum()) { parts } else { Vec::new() }
+    if files.has_room_for(parts.iter().map(LiveSegment::live_bytes).sum()) {
+        parts
+    } else {
+        Vec::new()
+    }
 }
 
 fn has_many_deletions(part: &LiveSegment) -> bool {
     part.live_count() < part.segment.documents() / 4 * 3
+        || part.live_bytes() < part.segment.bytes() / 4 * 3
 }
 
 impl OpenIndex {
@@ -269,5 +287,32 @@ impl OpenIndex {
         if error.code() == Code::ExceededMemoryLimit {
             state.bytes_max = (state.bytes_max / 2).max(8 * SMALL_BYTES);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quire_inverted_index::{IndexedDocument, SegmentBuilder};
+
+    /// Returns a segment with 100 terms, whose shared suffix takes almost no space.
+    fn segment_with_suffix(suffix_bytes: usize) -> LiveSegment {
+        let terms = (0..100).map(|n| (format!("{n:03}{}", "a".repeat(suffix_bytes)), n)).collect();
+        let mut builder = SegmentBuilder::new().unwrap();
+        builder.add(b"key", 0, vec![IndexedDocument { terms, vectors: Vec::new() }]).unwrap();
+        LiveSegment::all_of(Arc::new(IndexSegment::in_memory(builder.finish().unwrap()).unwrap()))
+    }
+
+    #[test]
+    fn writer_merges_fewer_segments_if_their_terms_are_long() {
+        let selected = |suffix_bytes| {
+            let parts = vec![segment_with_suffix(suffix_bytes); SMALL_SEGMENTS_MAX + 1];
+            assert!(parts.iter().all(|part| is_small(&part)));
+            select_for_writer(parts.iter()).len()
+        };
+
+        assert_eq!(selected(10), SMALL_SEGMENTS_MAX + 1);
+        // Each segment has 3 MB of terms.
+        assert_eq!(selected(30_000), 5);
     }
 }
