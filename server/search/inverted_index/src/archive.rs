@@ -3,6 +3,7 @@
 //! Each section is its name and its content, both with a 64-bit length. The sections include
 //! tantivy's files, so an archive also serves as a read-only tantivy directory.
 
+use crate::checkpoints::InterruptibleBytes;
 use crate::damaged;
 use quire_errors::Result;
 use std::collections::BTreeMap;
@@ -48,7 +49,10 @@ impl SectionWriter {
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct Archive(pub(crate) Arc<BTreeMap<String, OwnedBytes>>);
+pub(crate) struct Archive {
+    pub(crate) sections: Arc<BTreeMap<String, OwnedBytes>>,
+    is_interruptible: bool,
+}
 
 impl Archive {
     pub(crate) fn open(bytes: &OwnedBytes) -> Option<Archive> {
@@ -66,11 +70,16 @@ impl Archive {
         while at < content.len() {
             sections.insert(String::from_utf8(next(&mut at)?.to_vec()).ok()?, next(&mut at)?);
         }
-        Some(Archive(Arc::new(sections)))
+        Some(Archive { sections: Arc::new(sections), is_interruptible: false })
+    }
+
+    /// Returns a directory with a checkpoint in each read.
+    pub(crate) fn interruptible(&self) -> Archive {
+        Archive { sections: self.sections.clone(), is_interruptible: true }
     }
 
     fn file(&self, path: &Path) -> Result<&OwnedBytes, OpenReadError> {
-        self.0
+        self.sections
             .get(&*path.to_string_lossy())
             .ok_or_else(|| OpenReadError::FileDoesNotExist(path.into()))
     }
@@ -78,7 +87,12 @@ impl Archive {
 
 impl Directory for Archive {
     fn get_file_handle(&self, path: &Path) -> Result<Arc<dyn FileHandle>, OpenReadError> {
-        Ok(Arc::new(self.file(path)?.clone()))
+        let bytes = self.file(path)?.clone();
+        Ok(if self.is_interruptible {
+            Arc::new(InterruptibleBytes(bytes))
+        } else {
+            Arc::new(bytes)
+        })
     }
 
     fn exists(&self, path: &Path) -> Result<bool, OpenReadError> {

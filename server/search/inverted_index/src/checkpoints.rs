@@ -1,19 +1,22 @@
 //! Adds checkpoints to tantivy's loops, which have no cancellation of their own.
 //!
-//! tantivy calls back for each token that it indexes and for each buffer that it writes.
+//! tantivy calls back for each token that it indexes, for each buffer that it writes, and for each term
+//! whose postings it reads in a merge.
 
 use parking_lot::Mutex;
 use quire_errors::{CommandError, Result};
 use quire_query::interruption::checkpoint;
 use std::io::{self, BufWriter, Write};
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
-use tantivy::Directory;
 use tantivy::directory::error::{DeleteError, OpenReadError, OpenWriteError};
 use tantivy::directory::{
-    AntiCallToken, FileHandle, RamDirectory, TerminatingWrite, WatchCallback, WatchHandle, WritePtr,
+    AntiCallToken, FileHandle, OwnedBytes, RamDirectory, TerminatingWrite, WatchCallback,
+    WatchHandle, WritePtr,
 };
 use tantivy::tokenizer::{Token, TokenStream, Tokenizer};
+use tantivy::{Directory, HasLen};
 
 /// A tokenizer that ignores its text, and yields terms that are already analysed.
 #[derive(Clone, Default)]
@@ -81,11 +84,7 @@ pub(crate) struct InterruptibleDirectory(RamDirectory);
 
 impl Directory for InterruptibleDirectory {
     fn open_write(&self, path: &Path) -> Result<WritePtr, OpenWriteError> {
-        // A term of 32 kB may add only a few bytes, so even a small buffer can take long to fill.
-        const BUFFER_BYTES: usize = 256;
-
-        let file = InterruptibleFile(self.0.open_write(path)?);
-        Ok(BufWriter::with_capacity(BUFFER_BYTES, Box::new(file)))
+        Ok(BufWriter::new(Box::new(InterruptibleFile(self.0.open_write(path)?))))
     }
 
     fn get_file_handle(&self, path: &Path) -> Result<Arc<dyn FileHandle>, OpenReadError> {
@@ -136,7 +135,24 @@ impl TerminatingWrite for InterruptibleFile {
     }
 }
 
-/// Converts an error of tantivy, which may be the result of an interrupted write.
+/// The content of a file, whose reads fail once the computation is interrupted.
+#[derive(Debug)]
+pub(crate) struct InterruptibleBytes(pub(crate) OwnedBytes);
+
+impl HasLen for InterruptibleBytes {
+    fn len(&self) -> usize {
+        self.0.len()
+    }
+}
+
+impl FileHandle for InterruptibleBytes {
+    fn read_bytes(&self, range: Range<usize>) -> io::Result<OwnedBytes> {
+        checkpoint().map_err(io::Error::other)?;
+        Ok(self.0.slice(range))
+    }
+}
+
+/// Converts an error of tantivy, which may be the result of an interrupted read or write.
 pub(crate) fn write_error(error: impl std::fmt::Display) -> CommandError {
     checkpoint().err().unwrap_or_else(|| crate::damaged(error))
 }
@@ -196,26 +212,26 @@ mod tests {
     }
 
     #[test]
-    fn finishing_is_interruptible_if_terms_compress_well() {
-        let checkpoints = |count: u32| {
-            let terms = (0..count).map(|n| (format!("{n:04}{}", "a".repeat(100)), 0)).collect();
-            let mut builder = SegmentBuilder::new().unwrap();
-            builder.add(b"key", 0, vec![IndexedDocument { terms, vectors: Vec::new() }]).unwrap();
+    fn merging_is_interruptible_at_every_term_even_of_deleted_documents() {
+        let mut builder = one_large_document().unwrap();
+        builder.add(b"other", 0, vec![IndexedDocument::default()]).unwrap();
+        let segment = IndexSegment::in_memory(builder.finish().unwrap()).unwrap();
+        let mut part = LiveSegment::all_of(Arc::new(segment));
+        part.set_row(0, false);
 
-            let countdown = Arc::new(Countdown(i32::MAX.into()));
-            supervised(&mut Some(countdown.clone()), || builder.finish()).unwrap();
-            i32::MAX - countdown.0.load(Ordering::Relaxed)
-        };
-
-        assert!(checkpoints(2001) - checkpoints(1) >= 15);
+        assert!(is_interrupted(2000, || merge(&[part], false)));
     }
 
     #[test]
-    fn merging_is_interruptible_at_every_write() {
-        let bytes = one_large_document().unwrap().finish().unwrap();
+    fn merging_reports_an_interruption_at_any_point() {
+        let terms = (0..100).map(|position| (format!("term{position}"), position)).collect();
+        let mut builder = SegmentBuilder::new().unwrap();
+        builder.add(b"key", 0, vec![IndexedDocument { terms, vectors: Vec::new() }]).unwrap();
+        let bytes = builder.finish().unwrap();
+
         let parts = [LiveSegment::all_of(Arc::new(IndexSegment::in_memory(bytes).unwrap()))];
         let interrupted =
             (0..).take_while(|checkpoints| is_interrupted(*checkpoints, || merge(&parts, false)));
-        assert!(interrupted.count() > 8);
+        assert!(interrupted.count() > 100);
     }
 }

@@ -46,12 +46,16 @@ impl LiveSegment {
         scaled.div_ceil(u128::from(self.segment.rows.total_weight().max(1))) as usize
     }
 
-    /// Estimates the work of merging the live documents, in bytes of a typical segment. It exceeds
+    /// Estimates the work of merging the segment, in bytes of a typical one. It exceeds
     /// [`LiveSegment::live_bytes`] if the terms compress unusually well.
     pub fn merge_cost(&self) -> usize {
         const TYPICAL_COMPRESSION: u64 = 4;
+        // The terms of deleted documents are read, but not written.
+        const DELETED_DISCOUNT: u64 = 4;
 
-        self.live_bytes().max((self.weight / TYPICAL_COMPRESSION) as usize)
+        let deleted_weight = self.segment.rows.total_weight() - self.weight;
+        let weight = self.weight + deleted_weight / DELETED_DISCOUNT;
+        self.live_bytes().max((weight / TYPICAL_COMPRESSION) as usize)
     }
 
     pub fn live_documents(&self) -> impl Iterator<Item = u32> {

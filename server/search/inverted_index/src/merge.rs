@@ -16,7 +16,7 @@ use tantivy::indexer::merge_filtered_segments;
 /// Returns the content of the merged segment. The documents keep their order. Each part must have a
 /// live document, and the largest should come first.
 pub fn merge(parts: &[LiveSegment], builds_graphs: bool) -> Result<Vec<u8>> {
-    let stored: Vec<_> = parts.iter().map(|it| it.segment.stored.clone()).collect();
+    let stored = parts.iter().map(|it| it.segment.open_for_merge()).collect::<Result<Vec<_>>>()?;
     let alive = parts.iter().map(|part| Some(alive_set(part))).collect();
     let directory = InterruptibleDirectory::default();
     let index = merge_filtered_segments(&stored, settings(), alive, directory.clone())

@@ -20,7 +20,8 @@ const CACHE_BYTES_PER_DOCUMENT: usize = 64;
 const CACHE_ENTRY_BYTES: usize = 128;
 
 pub struct IndexSegment {
-    pub(crate) stored: tantivy::Segment,
+    archive: Archive,
+    documents: u32,
     pub(crate) inverted: Arc<InvertedIndexReader>,
     pub(crate) rows: RowTable,
     pub(crate) vectors: BTreeMap<String, Column>,
@@ -28,6 +29,11 @@ pub struct IndexSegment {
     path: Option<PathBuf>,
     mapping_charge: Option<ExternalMemory>,
     cache: BudgetedCache<String, Arc<dyn Any + Send + Sync>>,
+}
+
+fn open_inverted_index(archive: Archive) -> Result<tantivy::Segment> {
+    let segments = Index::open(archive).and_then(|index| index.searchable_segments());
+    segments.map_err(damaged)?.pop().ok_or_else(|| damaged("no inverted index"))
 }
 
 impl IndexSegment {
@@ -54,18 +60,14 @@ impl IndexSegment {
 
     fn new(bytes: &OwnedBytes, path: Option<PathBuf>) -> Result<IndexSegment> {
         let archive = Archive::open(bytes).ok_or_else(|| damaged("checksum mismatch"))?;
-        let stored = Index::open(archive.clone())
-            .and_then(|it| it.searchable_segments())
-            .map_err(damaged)?
-            .pop();
-        let stored = stored.ok_or_else(|| damaged("no inverted index"))?;
+        let stored = open_inverted_index(archive.clone())?;
+        let documents = stored.meta().max_doc();
         let inverted = SegmentReader::open(&stored)
             .and_then(|it| it.inverted_index(TERMS))
             .map_err(damaged)?;
-        let rows =
-            archive.0.get(ROWS).and_then(|it| RowTable::open(it.clone(), stored.meta().max_doc()));
+        let rows = archive.sections.get(ROWS).and_then(|it| RowTable::open(it.clone(), documents));
         let mut vectors = BTreeMap::new();
-        for (name, content) in archive.0.iter() {
+        for (name, content) in archive.sections.iter() {
             if let Some(name) = name.strip_prefix(VECTORS_PREFIX) {
                 let column = Column::open(bytes::Bytes::from_owner(content.clone()));
                 vectors.insert(
@@ -75,9 +77,10 @@ impl IndexSegment {
             }
         }
         let rows = rows.ok_or_else(|| damaged("invalid row table"))?;
-        let cache_bytes = (stored.meta().max_doc() as usize + 256) * CACHE_BYTES_PER_DOCUMENT;
+        let cache_bytes = (documents as usize + 256) * CACHE_BYTES_PER_DOCUMENT;
         Ok(IndexSegment {
-            stored,
+            archive,
+            documents,
             inverted,
             rows,
             vectors,
@@ -88,9 +91,14 @@ impl IndexSegment {
         })
     }
 
+    /// Opens the inverted index again, for a merge. Its reads are interruptible.
+    pub(crate) fn open_for_merge(&self) -> Result<tantivy::Segment> {
+        open_inverted_index(self.archive.interruptible())
+    }
+
     /// Includes embedded and deleted documents.
     pub fn documents(&self) -> u32 {
-        self.stored.meta().max_doc()
+        self.documents
     }
 
     pub fn bytes(&self) -> usize {

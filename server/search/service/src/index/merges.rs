@@ -295,11 +295,12 @@ mod tests {
     use super::*;
     use quire_inverted_index::{IndexedDocument, SegmentBuilder};
 
-    /// Returns a segment with 100 terms, whose shared suffix takes almost no space.
+    /// Returns a segment with 1,000 terms, whose shared suffix takes almost no space.
     fn segment_with_suffix(suffix_bytes: usize) -> LiveSegment {
-        let terms = (0..100).map(|n| (format!("{n:03}{}", "a".repeat(suffix_bytes)), n)).collect();
+        let terms = (0..1000).map(|n| (format!("{n:03}{}", "a".repeat(suffix_bytes)), n)).collect();
         let mut builder = SegmentBuilder::new().unwrap();
         builder.add(b"key", 0, vec![IndexedDocument { terms, vectors: Vec::new() }]).unwrap();
+        builder.add(b"without terms", 0, vec![IndexedDocument::default()]).unwrap();
         LiveSegment::all_of(Arc::new(IndexSegment::in_memory(builder.finish().unwrap()).unwrap()))
     }
 
@@ -313,6 +314,14 @@ mod tests {
 
         assert_eq!(selected(10), SMALL_SEGMENTS_MAX + 1);
         // Each segment has 3 MB of terms.
-        assert_eq!(selected(30_000), 5);
+        assert_eq!(selected(3000), 5);
+    }
+
+    #[test]
+    fn terms_of_deleted_documents_count_for_the_writer() {
+        let mut part = segment_with_suffix(3000);
+        part.set_row(0, false);
+
+        assert_eq!(select_for_writer(vec![part; 100].iter()).len(), 22);
     }
 }
