@@ -143,6 +143,20 @@ def test_index_over_its_limit_fails_and_can_be_updated_or_dropped(
     eventually(lambda: metric(metrics_port, "memory_bytes") < 4 << 20, "its memory to be freed")
 
 
+@pytest.mark.parametrize(("documents", "terms"), [(1, 5000), (25, 200)])
+def test_long_terms_with_a_common_suffix_cause_no_stall(documents: int, terms: int) -> None:
+    expansion = {"type": "mapping", "mappings": {"_": "a" * 4000}}
+    analyzer = {"name": "long", "charFilters": [expansion], "tokenizer": {"type": "keyword"}}
+    definition = {"analyzers": [analyzer], "mappings": {"fields": {"t": {"type": "string", "analyzer": "long"}}}}
+
+    # The default memory limit allows the largest steps. The server's teardown fails after a stall.
+    with Server() as server, server.client() as client:
+        collection = client.db.c
+        collection.insert_many({"t": [f"{n:02x}{term:04x}__" for term in range(terms)]} for n in range(documents))
+        collection.create_search_index({"definition": definition})
+        assert indexed_count(collection) == documents
+
+
 def test_small_index_is_updated_while_many_databases_use_their_share(client: Client) -> None:
     small = indexed(client.small.c, DYNAMIC)
     hostile = [client[f"hostile{n}"].create_collection("c") for n in range(26)]

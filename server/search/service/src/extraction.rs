@@ -21,6 +21,12 @@ use std::ops::ControlFlow;
 const TEXT_BYTES_MAX: usize = 48 << 20;
 const VALUE_BYTES_MAX: usize = 16 << 20;
 const TERM_OVERHEAD_BYTES: usize = 40;
+
+/// tantivy writes its term dictionary with a checkpoint only every few thousand terms, whatever their
+/// length. The bytes of a term beyond this length therefore count [`LONG_TERM_FACTOR`] times.
+const LONG_TERM_BYTES: usize = 256;
+const LONG_TERM_FACTOR: usize = 16;
+
 const PATH_BYTES_MAX: usize = 4096;
 /// Separates the elements of an array, so that phrases do not span them.
 const POSITION_GAP: u32 = 100;
@@ -35,6 +41,14 @@ pub(crate) struct Extracted {
     pub entries: Vec<IndexedDocument>,
     /// Whether content was omitted because the row reached a limit.
     pub is_truncated: bool,
+}
+
+impl Extracted {
+    /// Returns by how many bytes the terms exceed [`LONG_TERM_BYTES`] in total.
+    pub fn long_term_bytes(&self) -> usize {
+        let terms = self.entries.iter().flat_map(|entry| &entry.terms);
+        terms.map(|(term, _)| term.len().saturating_sub(LONG_TERM_BYTES)).sum()
+    }
 }
 
 /// Extracts the content of a row. Fails only if it is interrupted.
@@ -65,7 +79,8 @@ struct Budget(usize);
 
 impl Budget {
     fn spend(&mut self, bytes: usize) -> bool {
-        self.0 = self.0.saturating_sub(bytes + TERM_OVERHEAD_BYTES);
+        let surcharge = bytes.saturating_sub(LONG_TERM_BYTES) * (LONG_TERM_FACTOR - 1);
+        self.0 = self.0.saturating_sub(bytes + surcharge + TERM_OVERHEAD_BYTES);
         self.0 > 0
     }
 }

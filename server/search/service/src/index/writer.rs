@@ -23,6 +23,9 @@ use twox_hash::XxHash3_64;
 /// A step ends with a new segment after this time, so that other indexes are not held up.
 const STEP_TIME: Duration = Duration::from_millis(200);
 
+/// A step also ends after this much of long terms, because writing them cannot be interrupted.
+const STEP_LONG_TERM_BYTES: usize = 1 << 20;
+
 #[derive(Default)]
 pub(super) struct Writer {
     pub(super) segments: Vec<LiveSegment>,
@@ -58,7 +61,8 @@ impl Writer {
         };
 
         let bytes_max = index.grant.account.bytes() + index.limits.step;
-        let mut step = Step { index, builder: None, started: Instant::now(), bytes_max };
+        let mut step =
+            Step { index, builder: None, started: Instant::now(), bytes_max, long_term_bytes: 0 };
         let old_segments = &mut self.segments[..pass.old_segments];
         let is_complete = match &mut pass.remaining {
             Remaining::Keys(keys) => step.update(&pass.view, keys, old_segments)?,
@@ -156,11 +160,14 @@ struct Step<'a> {
     started: Instant,
     /// The step ends when the index uses this much memory.
     bytes_max: usize,
+    long_term_bytes: usize,
 }
 
 impl Step<'_> {
     fn is_over(&self) -> bool {
-        self.started.elapsed() >= STEP_TIME || self.index.grant.account.bytes() >= self.bytes_max
+        self.started.elapsed() >= STEP_TIME
+            || self.index.grant.account.bytes() >= self.bytes_max
+            || self.long_term_bytes >= STEP_LONG_TERM_BYTES
     }
 
     /// Hashes the indexed fields, so that an update of other fields costs no indexing.
@@ -184,6 +191,7 @@ impl Step<'_> {
         };
 
         let extracted = extract(&self.index.definition, doc)?;
+        self.long_term_bytes += extracted.long_term_bytes();
         if extracted.is_truncated {
             self.index.truncated_documents.fetch_add(1, Ordering::Relaxed);
         }
