@@ -157,6 +157,19 @@ def test_long_terms_with_a_common_suffix_cause_no_stall(documents: int, terms: i
         assert indexed_count(collection) == documents
 
 
+def test_omitted_long_terms_do_not_displace_short_ones(client: Client) -> None:
+    def matches(path: str, value: object) -> int:
+        return len(list(collection.aggregate([{"$search": {"equals": {"path": path, "value": value}}}])))
+
+    collection = client.db.c
+    values = [f"{n:06}".ljust(8000, "u") for n in range(400)]
+    collection.insert_one({"long": values, "n": 1})
+    collection.create_search_index({"definition": {"mappings": {"dynamic": True, "fields": {"long": {"type": "token"}}}}})
+
+    assert [matches("long", values[200]), matches("long", values[-1]), matches("n", 1)] == [1, 0, 1]
+    assert "partly indexed" in next(collection.list_search_indexes())["message"]
+
+
 def test_small_index_is_updated_while_many_databases_use_their_share(client: Client) -> None:
     small = indexed(client.small.c, DYNAMIC)
     hostile = [client[f"hostile{n}"].create_collection("c") for n in range(26)]

@@ -23,9 +23,9 @@ const VALUE_BYTES_MAX: usize = 16 << 20;
 const TERM_OVERHEAD_BYTES: usize = 40;
 
 /// tantivy writes its term dictionary with a checkpoint only every few thousand terms, whatever their
-/// length. The bytes of a term beyond this length therefore count [`LONG_TERM_FACTOR`] times.
+/// length. The bytes by which terms exceed this length therefore have their own limit in each budget.
 const LONG_TERM_BYTES: usize = 256;
-const LONG_TERM_FACTOR: usize = 16;
+const EXCESS_BYTES_MAX: usize = 2 << 20;
 
 const PATH_BYTES_MAX: usize = 4096;
 /// Separates the elements of an array, so that phrases do not span them.
@@ -58,15 +58,16 @@ pub(crate) fn extract(definition: &SearchDefinition, doc: RawDoc<'_>) -> Result<
         draft: Draft::default(),
         analysis_budget: terms::interruptible_budget(),
         traversal_budget: terms::interruptible_budget(),
-        text_budget: Budget(TEXT_BYTES_MAX),
-        value_budget: Budget(VALUE_BYTES_MAX),
+        text_budget: Budget::new(TEXT_BYTES_MAX),
+        value_budget: Budget::new(VALUE_BYTES_MAX),
     };
     extractor.entry(&definition.mapping, "", doc);
     checkpoint()?;
 
     let is_truncated = !extractor.accepts_text()
         || extractor.traversal_budget.is_exhausted()
-        || extractor.value_budget.0 == 0;
+        || extractor.text_budget.has_omitted_terms()
+        || extractor.value_budget.has_omitted_terms();
     Ok(Extracted { entries: extractor.entries, is_truncated })
 }
 
@@ -75,13 +76,30 @@ pub(crate) fn child_path(parent: &str, name: &str) -> Option<String> {
         .then(|| if parent.is_empty() { name.to_owned() } else { [parent, ".", name].concat() })
 }
 
-struct Budget(usize);
+struct Budget {
+    bytes: usize,
+    /// By how many bytes the long terms so far exceed [`LONG_TERM_BYTES`], including the omitted ones.
+    excess_bytes: usize,
+}
 
 impl Budget {
+    fn new(bytes: usize) -> Budget {
+        Budget { bytes, excess_bytes: 0 }
+    }
+
     fn spend(&mut self, bytes: usize) -> bool {
-        let surcharge = bytes.saturating_sub(LONG_TERM_BYTES) * (LONG_TERM_FACTOR - 1);
-        self.0 = self.0.saturating_sub(bytes + surcharge + TERM_OVERHEAD_BYTES);
-        self.0 > 0
+        self.bytes = self.bytes.saturating_sub(bytes + TERM_OVERHEAD_BYTES);
+        self.bytes > 0
+    }
+
+    /// Counts a term towards the limit on long terms, and returns whether it may be indexed. A short one always may.
+    fn admit_length(&mut self, term_bytes: usize) -> bool {
+        self.excess_bytes += term_bytes.saturating_sub(LONG_TERM_BYTES);
+        term_bytes <= LONG_TERM_BYTES || self.excess_bytes <= EXCESS_BYTES_MAX
+    }
+
+    fn has_omitted_terms(&self) -> bool {
+        self.bytes == 0 || self.excess_bytes > EXCESS_BYTES_MAX
     }
 }
 
@@ -113,7 +131,7 @@ struct Extractor {
 
 impl Extractor {
     fn accepts_text(&self) -> bool {
-        self.text_budget.0 > 0 && !self.analysis_budget.is_exhausted()
+        self.text_budget.bytes > 0 && !self.analysis_budget.is_exhausted()
     }
 
     fn entry(&mut self, mapping: &Mapping, scope: &str, doc: RawDoc<'_>) {
@@ -215,7 +233,8 @@ impl Extractor {
     }
 
     fn term(&mut self, kind: TermKind, path: &str, value: &str) {
-        if self.value_budget.spend(path.len() + value.len()) {
+        let bytes = path.len() + value.len();
+        if self.value_budget.spend(bytes) && self.value_budget.admit_length(bytes) {
             self.draft.entry.terms.push((kind.term(path, value), 0));
         }
     }
@@ -265,7 +284,7 @@ impl Draft {
             if position > POSITION_MAX || !budget.spend(bytes) {
                 return ControlFlow::Break(());
             }
-            if bytes <= TERM_BYTES_MAX {
+            if bytes <= TERM_BYTES_MAX && budget.admit_length(bytes) {
                 length.positions +=
                     u32::from(length.last_position.replace(position) != Some(position));
                 length.tokens += 1;
