@@ -162,12 +162,15 @@ def test_omitted_long_terms_do_not_displace_short_ones(client: Client) -> None:
         return len(list(collection.aggregate([{"$search": {"equals": {"path": path, "value": value}}}])))
 
     collection = client.db.c
-    values = [f"{n:06}".ljust(8000, "u") for n in range(400)]
+    values = [f"{n:06}".ljust(8000, "u") for n in range(2090)]
     collection.insert_one({"long": values, "n": 1})
     collection.create_search_index({"definition": {"mappings": {"dynamic": True, "fields": {"long": {"type": "token"}}}}})
 
     assert [matches("long", values[200]), matches("long", values[-1]), matches("n", 1)] == [1, 0, 1]
     assert "partly indexed" in next(collection.list_search_indexes())["message"]
+
+    collection.insert_many([{"p" * 4000: list(range(4200)), "n": 2}, {"p" * 4000: "w " * 13_000, "t": "tea"}])
+    assert [matches("n", 2), len(list(collection.aggregate([TEA])))] == [1, 1]
 
 
 def test_small_index_is_updated_while_many_databases_use_their_share(client: Client) -> None:

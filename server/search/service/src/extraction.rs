@@ -1,5 +1,7 @@
 //! Extracts a document's terms and vectors according to an index definition.
 
+#[cfg(test)]
+mod tests;
 mod values;
 
 pub(crate) use values::{
@@ -64,7 +66,7 @@ pub(crate) fn extract(definition: &SearchDefinition, doc: RawDoc<'_>) -> Result<
     extractor.entry(&definition.mapping, "", doc);
     checkpoint()?;
 
-    let is_truncated = !extractor.accepts_text()
+    let is_truncated = extractor.analysis_budget.is_exhausted()
         || extractor.traversal_budget.is_exhausted()
         || extractor.text_budget.has_omitted_terms()
         || extractor.value_budget.has_omitted_terms();
@@ -76,6 +78,7 @@ pub(crate) fn child_path(parent: &str, name: &str) -> Option<String> {
         .then(|| if parent.is_empty() { name.to_owned() } else { [parent, ".", name].concat() })
 }
 
+/// Limits the size of a row's terms. Every term must pass [`Budget::admit`].
 struct Budget {
     bytes: usize,
     /// By how many bytes the long terms so far exceed [`LONG_TERM_BYTES`], including the omitted ones.
@@ -87,15 +90,21 @@ impl Budget {
         Budget { bytes, excess_bytes: 0 }
     }
 
+    /// Returns whether a term may be indexed, and if so charges for it. An omitted long term takes no
+    /// room from short ones.
+    fn admit(&mut self, term_bytes: usize) -> bool {
+        self.excess_bytes += term_bytes.saturating_sub(LONG_TERM_BYTES);
+        self.may_admit(term_bytes) && self.spend(term_bytes)
+    }
+
+    /// Returns false if no further term of at least this length will be admitted.
+    fn may_admit(&self, term_bytes: usize) -> bool {
+        self.bytes > 0 && (term_bytes <= LONG_TERM_BYTES || self.excess_bytes <= EXCESS_BYTES_MAX)
+    }
+
     fn spend(&mut self, bytes: usize) -> bool {
         self.bytes = self.bytes.saturating_sub(bytes + TERM_OVERHEAD_BYTES);
         self.bytes > 0
-    }
-
-    /// Counts a term towards the limit on long terms, and returns whether it may be indexed. A short one always may.
-    fn admit_length(&mut self, term_bytes: usize) -> bool {
-        self.excess_bytes += term_bytes.saturating_sub(LONG_TERM_BYTES);
-        term_bytes <= LONG_TERM_BYTES || self.excess_bytes <= EXCESS_BYTES_MAX
     }
 
     fn has_omitted_terms(&self) -> bool {
@@ -130,14 +139,18 @@ struct Extractor {
 }
 
 impl Extractor {
-    fn accepts_text(&self) -> bool {
-        self.text_budget.bytes > 0 && !self.analysis_budget.is_exhausted()
+    fn accepts_text(&self, path: &str) -> bool {
+        self.text_budget.may_admit(path.len()) && !self.analysis_budget.is_exhausted()
     }
 
     fn entry(&mut self, mapping: &Mapping, scope: &str, doc: RawDoc<'_>) {
-        if !self.value_budget.spend(scope.len() + size_of::<IndexedDocument>()) {
+        // An embedded document without its `Scope` term would be mistaken for a row.
+        if !self.value_budget.admit(scope.len())
+            || !self.value_budget.spend(size_of::<IndexedDocument>())
+        {
             return;
         }
+
         let parent = std::mem::replace(
             &mut self.draft,
             Draft { scope: scope.to_owned(), ..Draft::default() },
@@ -209,7 +222,7 @@ impl Extractor {
             self.term(kind, path, &text);
         }
         match value {
-            RawValue::String(text) if self.accepts_text() => {
+            RawValue::String(text) if self.accepts_text(path) => {
                 field.text.iter().for_each(|it| self.text(it, path, text));
                 field.multi.iter().for_each(|(name, it)| {
                     self.text(it, &format!("{path}{MULTI_SEPARATOR}{name}"), text)
@@ -233,8 +246,7 @@ impl Extractor {
     }
 
     fn term(&mut self, kind: TermKind, path: &str, value: &str) {
-        let bytes = path.len() + value.len();
-        if self.value_budget.spend(bytes) && self.value_budget.admit_length(bytes) {
+        if self.value_budget.admit(path.len() + value.len()) {
             self.draft.entry.terms.push((kind.term(path, value), 0));
         }
     }
@@ -257,8 +269,9 @@ impl Extractor {
     }
 
     fn grams(&mut self, field: &Autocomplete, path: &str, text: &str) {
-        if let Some(mut add) =
-            self.draft.token_writer(&mut self.text_budget, TermKind::Grams.prefix(path))
+        if self.analysis_budget.spend(TOKEN_WORK + path.len()).is_ok()
+            && let Some(mut add) =
+                self.draft.token_writer(&mut self.text_budget, TermKind::Grams.prefix(path))
         {
             let _ =
                 field.grams(text, &self.analysis_budget, |gram, position, _| add(gram, position));
@@ -273,18 +286,20 @@ impl Draft {
         budget: &mut Budget,
         prefix: String,
     ) -> Option<impl FnMut(&str, u32) -> ControlFlow<()>> {
-        let terms = &mut self.entry.terms;
-        if !budget.spend(prefix.len()) {
+        // Scoring needs the field's `Length` term, so it is admitted before the first token.
+        if !self.lengths.contains_key(&prefix) && !budget.admit(prefix.len()) {
             return None;
         }
+
+        let terms = &mut self.entry.terms;
         let length = self.lengths.entry(prefix.clone()).or_default();
         let base = length.last_position.map_or(0, |it| it + POSITION_GAP + 1);
         Some(move |text: &str, position: u32| {
             let (position, bytes) = (base.saturating_add(position), prefix.len() + text.len());
-            if position > POSITION_MAX || !budget.spend(bytes) {
+            if position > POSITION_MAX || !budget.may_admit(prefix.len()) {
                 return ControlFlow::Break(());
             }
-            if bytes <= TERM_BYTES_MAX && budget.admit_length(bytes) {
+            if bytes <= TERM_BYTES_MAX && budget.admit(bytes) {
                 length.positions +=
                     u32::from(length.last_position.replace(position) != Some(position));
                 length.tokens += 1;

@@ -4,7 +4,6 @@
 //! therefore use only the disk's spare space. Without any, new segments stay in memory, where the memory
 //! limits decide which index fails. Merges wait for space, and then write those segments.
 
-use super::storage_error;
 use crate::memory::IndexingLimits;
 use quire_bson::ObjectId;
 use quire_errors::{Code, CommandError, Result};
@@ -87,9 +86,9 @@ impl SegmentDirectory {
         let Some(directory) = self.directory.as_ref().filter(|it| it.path.exists()) else {
             return Ok((segments, 0));
         };
-        for entry in fs::read_dir(&directory.path).map_err(storage_error)? {
+        for entry in fs::read_dir(&directory.path).map_err(file_error)? {
             checkpoint()?;
-            let path = entry.map_err(storage_error)?.path();
+            let path = entry.map_err(file_error)?.path();
             if path.extension().is_some_and(|it| it == EXTENSION) {
                 match IndexSegment::open(&path, self.mapping_bytes) {
                     Ok(segment) => {
@@ -103,7 +102,7 @@ impl SegmentDirectory {
                 }
                 damaged += 1;
             }
-            fs::remove_file(path).map_err(storage_error)?;
+            fs::remove_file(path).map_err(file_error)?;
         }
         segments.sort_by_key(|it| std::cmp::Reverse(it.bytes()));
         Ok((segments, damaged))
@@ -156,11 +155,17 @@ fn is_out_of_space(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded)
 }
 
+/// Any reader of the index sees the message, so it omits the absolute path.
+fn file_error(error: io::Error) -> CommandError {
+    let message = format!("cannot access the index's files in <dbPath>/search: {error}");
+    CommandError::new(Code::OperationFailed, message)
+}
+
 fn write_error(error: io::Error) -> CommandError {
     if is_out_of_space(&error) {
         CommandError::new(Code::OutOfDiskSpace, NO_ROOM)
     } else {
-        storage_error(error)
+        file_error(error)
     }
 }
 
