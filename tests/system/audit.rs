@@ -39,7 +39,9 @@ fn audit_events_survive_rotation_and_restart() {
 
     daemon.connect().ok("admin", doc! { "logRotate": "audit" });
     create(&daemon, "b");
-    assert_eq!(read_events(&file), [created("b")]);
+    let rotated =
+        ("logRotate".to_owned(), json!({ "ns": "admin", "args": { "logRotate": "audit" } }));
+    assert_eq!(read_events(&file), [rotated.clone(), created("b")]);
     let names = std::fs::read_dir(data.path()).expect("readable");
     let names =
         names.map(|entry| entry.expect("an entry").file_name().into_string().expect("a name"));
@@ -49,11 +51,11 @@ fn audit_events_survive_rotation_and_restart() {
 
     assert_eq!(daemon.stop(), Some(0));
     let ended = ("shutdown".to_owned(), json!({}));
-    assert_eq!(read_events(&file), [created("b"), ended.clone()]);
+    assert_eq!(read_events(&file), [rotated.clone(), created("b"), ended.clone()]);
     let daemon = launch.start();
     daemon.connect().ok("admin", doc! { "logApplicationMessage": "deployed" });
     let said = ("applicationMessage".to_owned(), json!({ "msg": "deployed" }));
-    assert_eq!(read_events(&file), [created("b"), ended, said]);
+    assert_eq!(read_events(&file), [rotated, created("b"), ended, said]);
 }
 
 #[test]

@@ -5,7 +5,8 @@ mod roles;
 
 use crate::FAMILIES;
 use quire_request::command::{
-    Audience, Authorization, CommandProperties, DataUse, DatabaseScope, PrivilegeAction, Resource,
+    Audience, Audit, Authorization, CommandProperties, DataUse, DatabaseScope, PrivilegeAction,
+    Resource,
 };
 
 /// Actions that are granted on the cluster resource, as named in the manual ("Privilege Actions").
@@ -118,6 +119,36 @@ const UNAUTHENTICATED_COMMANDS: &[&str] = &[
 const ANY_USER_COMMANDS: &[&str] =
     &["endSessions", "features", "getMore", "refreshSessions", "startSession", "whatsmyuri"];
 
+/// Actions that only read data, metadata or statistics.
+const READ_ACTIONS: &[&str] = &[
+    "collStats",
+    "connPoolStats",
+    "dbHash",
+    "dbStats",
+    "find",
+    "getClusterParameter",
+    "getCmdLineOpts",
+    "getDefaultRWConcern",
+    "getLog",
+    "getParameter",
+    "hostInfo",
+    "indexStats",
+    "inprog",
+    "listCollections",
+    "listDatabases",
+    "listIndexes",
+    "listSearchIndexes",
+    "oidcListKeys",
+    "queryStatsRead",
+    "replSetGetConfig",
+    "replSetGetStatus",
+    "serverStatus",
+    "top",
+    "validate",
+    "viewRole",
+    "viewUser",
+];
+
 fn commands() -> impl Iterator<Item = &'static CommandProperties> {
     FAMILIES.iter().flat_map(|family| family.iter()).map(|command| &command.properties)
 }
@@ -163,6 +194,21 @@ fn unprivileged_commands_match_allowlist() {
         matches!(one.authorization, Authorization::AnyUser) && one.audience == Audience::Public
     };
     assert_eq!(named(for_any_user), ANY_USER_COMMANDS);
+}
+
+#[test]
+fn administrative_commands_are_audited() {
+    let is_administrative = |command: &CommandProperties| {
+        actions(command).iter().any(|(_, action)| !READ_ACTIONS.contains(&action.name()))
+    };
+    let unaudited = named(|command| {
+        command.audit == Audit::None
+            && command.audience == Audience::Public
+            && is_administrative(command)
+    });
+
+    // Drivers send the first for each abandoned cursor. The others only read.
+    assert_eq!(unaudited, ["killCursors", "planCacheListFilters", "replSetGetRBID"]);
 }
 
 #[test]

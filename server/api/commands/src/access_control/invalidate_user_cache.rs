@@ -8,7 +8,7 @@ pub const COMMAND: Command = Command::new(
     "invalidateUserCache",
     "No-op: the user cache is invalidated automatically",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::InvalidateUserCache]),
-    Audit::None,
+    Audit::Command,
     DataUse::None,
     Handler::Sync(|context| {
         context.arguments()?.finish()?;

@@ -10,7 +10,7 @@ pub const COMMAND: Command = Command::new(
     "logRotate",
     "Rotates the log files",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::LogRotate]),
-    Audit::None,
+    Audit::Command,
     DataUse::None,
     Handler::Sync(run),
 )

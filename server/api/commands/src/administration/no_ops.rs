@@ -12,7 +12,7 @@ pub const AUTO_COMPACT: Command = Command::new(
     "autoCompact",
     "No-op: storage is always compacted in the background",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::Compact]),
-    Audit::None,
+    Audit::Command,
     DataUse::None,
     Handler::Sync(auto_compact),
 )
@@ -22,7 +22,7 @@ pub const CONN_POOL_SYNC: Command = Command::new(
     "connPoolSync",
     "No-op: there is no outgoing connection pool",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::ConnPoolSync]),
-    Audit::None,
+    Audit::Command,
     DataUse::None,
     Handler::Sync(|_| Ok(Reply::ok())),
 )
@@ -33,7 +33,7 @@ pub const DROP_CONNECTIONS: Command = Command::new(
     "No-op: there are no pooled connections to drop. Fails if a specified host is a replica set \
      member",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::DropConnections]),
-    Audit::None,
+    Audit::Command,
     DataUse::None,
     Handler::Sync(drop_connections),
 )

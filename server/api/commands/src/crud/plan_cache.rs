@@ -20,7 +20,7 @@ pub const CLEAR: Command = Command::new(
     "planCacheClear",
     "Clears the plan cache of a collection",
     Authorization::On(Resource::Collection, &[PrivilegeAction::PlanCacheWrite]),
-    Audit::None,
+    Audit::Command,
     DataUse::Lists,
     Handler::Sync(clear),
 )

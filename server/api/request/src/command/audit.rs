@@ -6,8 +6,8 @@
 /// The more specific variants produce the events that MongoDB defines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Audit {
-    /// No event. The command only reads, affects only caches or its user's sessions and cursors,
-    /// rotates logs, or controls a test. A command that writes cannot declare this.
+    /// No event. The command only reads, affects only cursors or its user's sessions, or controls a
+    /// test. A command that writes cannot declare this.
     None,
     /// An event with the command's name and redacted arguments. It is recorded after a failure too,
     /// because the command may have had part of its effect.
