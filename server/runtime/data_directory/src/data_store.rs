@@ -50,7 +50,10 @@ pub fn open(options: RocksOptions, settings: Option<&BucketSettings>) -> io::Res
                 RocksOptions { cache_bytes: 1, page_bytes: 0, ..options.clone() },
             );
             let options = if tiering.is_stress_test { uncached } else { options };
-            let failed = |error| io::Error::other(format!("cannot use the bucket {url}: {error}"));
+            let path = options.path.display().to_string();
+            let failed = |error| {
+                io::Error::other(format!("cannot open {path} with the bucket {url}: {error}"))
+            };
             let storage = Tiering::open(tiering, options).map_err(failed)?;
             return Ok((storage.engine, Some(storage.service)));
         }
