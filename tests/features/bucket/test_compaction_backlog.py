@@ -66,7 +66,8 @@ def evict_an_index(cluster, members=None):
 
 def add_table_file(database, step=lambda write: write()):
     """Writes keys that overlap the evicted index, and enough range tombstones to cause a flush."""
-    step(lambda: database.items.insert_many({"key": os.urandom(1000)} for _ in range(100)))
+    # The keys share a document, because each check of an `_id` downloads a block after a false positive of its Bloom filter.
+    step(lambda: database.items.insert_one({"key": [os.urandom(1000) for _ in range(100)]}))
     for _ in range(16):
         step(lambda: database.dropped.create_indexes([IndexModel(f"field{n}") for n in range(63)]))
         step(lambda: database.dropped.insert_one({}))
