@@ -662,7 +662,7 @@ def test_wtimeout_does_not_fail_documents_with_many_unique_keys(client: Client) 
     assert reply["n"] == len(documents)
 
 
-@pytest.mark.tier2
+@pytest.mark.tier3
 def test_many_writers_with_many_unique_keys_do_not_stall() -> None:
     writers, keys_each = 48, 90_000
     with Server("--memoryLimitGB", "8", *TEST_COMMANDS) as server, server.client() as client:
@@ -673,7 +673,7 @@ def test_many_writers_with_many_unique_keys_do_not_stall() -> None:
             list(pool.map(lambda n: items.insert_one({"keys": list(range(n * keys_each, (n + 1) * keys_each))}), range(writers)))
 
 
-@pytest.mark.tier2
+@pytest.mark.tier3
 def test_requests_hold_no_threads_during_a_large_commit() -> None:
     connections = 300
     with Server("--memoryLimitGB", "4", *TEST_COMMANDS) as server, server.client(maxPoolSize=connections + 10) as client:
@@ -744,7 +744,7 @@ def test_scan_over_invisible_keys_is_interrupted(client: Client) -> None:
         assert items.find_one({"keys": {"$gte": 0}}, session=session) is None
 
 
-@pytest.mark.tier2
+@pytest.mark.tier3
 def test_sessions_with_large_results_obey_the_limit(server: Server, client: Client) -> None:
     client.hostile.items.insert_one({"text": "x" * 15_000_000})
     sessions = [{"id": Binary(os.urandom(16), UUID_SUBTYPE)} for _ in range(120)]
@@ -854,7 +854,7 @@ def test_stored_long_key_does_not_prevent_updates() -> None:
                 client.db.items.update_one({}, {"$set": {"text": "x" * 200_000}})
 
 
-@pytest.mark.tier2
+@pytest.mark.tier3
 def test_unique_checks_among_the_longest_keys_do_not_stall(client: Client) -> None:
     items = client.hostile.items
     items.create_index("key", unique=True)
@@ -1164,7 +1164,7 @@ def read_on_many_connections(server: Server, client: Client, count: int, hint: D
                 ready.fileobj.sendall(encode(request(ready.data)))
 
 
-@pytest.mark.tier2
+@pytest.mark.tier3
 @pytest.mark.parametrize("document_bytes", [120_000, 3_000_000, 14_000_000])
 @pytest.mark.parametrize("hint", [{"$natural": 1}, {"number": 1}], ids=["scan", "fetch"])
 def test_sustained_reads_of_uncached_documents_stay_within_the_limit(server: Server, client: Client, document_bytes: int, hint: Document) -> None:
@@ -1172,7 +1172,7 @@ def test_sustained_reads_of_uncached_documents_stay_within_the_limit(server: Ser
     read_on_many_connections(server, client, count, hint)
 
 
-@pytest.mark.tier2
+@pytest.mark.tier3
 @pytest.mark.parametrize("document_bytes", [50_000, 14_000_000])
 def test_reads_of_a_queryable_backup_stay_within_the_limit(tmp_path: Path, document_bytes: int) -> None:
     backup = ("--backupUrl", str(tmp_path))
