@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pymongo
 import pytest
+from bson import ObjectId
 from pymongo import IndexModel
 from pymongo.errors import NotPrimaryError, OperationFailure, PyMongoError
 
@@ -63,11 +64,13 @@ def evict_an_index(cluster, members=None):
         member.start()
         cluster.wait_until_healthy()
 
+        # Cache the end of the `_id` index. An insert reads it after a false positive of the Bloom filter.
+        assert not cluster.direct(member).hostile.items.find_one({"_id": {"$gt": ObjectId()}})
+
 
 def add_table_file(database, step=lambda write: write()):
     """Writes keys that overlap the evicted index, and enough range tombstones to cause a flush."""
-    # The keys share a document, because each check of an `_id` downloads a block after a false positive of its Bloom filter.
-    step(lambda: database.items.insert_one({"key": [os.urandom(1000) for _ in range(100)]}))
+    step(lambda: database.items.insert_many({"key": os.urandom(1000)} for _ in range(100)))
     for _ in range(16):
         step(lambda: database.dropped.create_indexes([IndexModel(f"field{n}") for n in range(63)]))
         step(lambda: database.dropped.insert_one({}))
