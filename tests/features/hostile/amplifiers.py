@@ -80,6 +80,7 @@ AMPLIFIERS = [
     # Of all values, these grow most when they are decoded.
     Amplifier("nulls", (int, list, NoneType), lambda _: [[None] * 10] * (BYTES // 42)),
     Amplifier("scope", (NoneType,), lambda _: bson.Code("", {"a": [[None] * 10] * (BYTES // 42)})),
+    Amplifier("small scopes", (list, NoneType), lambda _: [bson.Code("", {"a": [[None] * 10] * 20})] * (BYTES // 900)),
 ]
 
 

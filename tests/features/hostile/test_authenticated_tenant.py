@@ -14,7 +14,7 @@ from urllib.error import HTTPError
 
 import pytest
 from attacker import PASSWORD, REPLY_TIMEOUT_SECONDS, USER, Connection, encode, read_reply
-from bson import Binary
+from bson import Binary, Code
 from bson.raw_bson import RawBSONDocument
 from observers import LIMIT, TOLERATED_MIB, Bystander, memory_mib
 from operands import Document
@@ -488,6 +488,19 @@ def test_audit_events_do_not_expand_their_command(tenant: Tenant, tmp_path: Path
     ]:
         with suppress(OperationFailure):
             database.command(command)
+
+
+def test_denied_commands_do_not_expand_the_scopes_of_scripts(tenant: Tenant) -> None:
+    tenant.root.hostile.command("createUser", USER, pwd=PASSWORD, roles=["read"])
+    scope: Document = {}
+    for _ in range(140):
+        scope = {"": scope}
+    message = encode({"planCacheClear": "items", "query": [Code("", scope)] * 2000})
+
+    with ExitStack() as held, ThreadPoolExecutor(20) as threads:
+        connections = [held.enter_context(closing(Connection(tenant.server))) for _ in range(20)]
+        for _ in range(3):
+            assert not any(reply["ok"] for reply in threads.map(lambda connection: connection.exchange(message), connections))
 
 
 def test_audit_events_list_a_bounded_part_of_the_roles(tenant: Tenant, tmp_path: Path) -> None:

@@ -1,9 +1,10 @@
 //! Redacts and truncates commands for logs, `currentOp` and the profiler.
 //!
-//! A truncated command is still a valid document, so that tools can parse it.
+//! A truncated command is still a valid document, so that tools can parse it. The copy is made even if
+//! the memory limit has cancelled the command, so every decoded element and byte counts towards its size.
 
 use crate::generic_arguments::is_generic;
-use quire_bson::{Bson, Document, RawDoc, RawValue};
+use quire_bson::{Bson, Document, JavaScriptCodeWithScope, RawDoc, RawValue};
 
 /// Commands whose arguments are all redacted.
 const SECRET_COMMANDS: &[&str] = &["authenticate", "getnonce", "saslContinue", "saslStart"];
@@ -117,8 +118,12 @@ fn value(raw: RawValue<'_>, budget: &mut usize, depth: usize) -> Bson {
             spend(budget, 32);
             Bson::String(format!("<{} bytes>", content_bytes(other)))
         }
+        RawValue::CodeWithScope { code, scope } => {
+            let code = truncate_text(code, budget);
+            JavaScriptCodeWithScope { code, scope: document(scope, budget, depth) }.into()
+        }
         other => {
-            spend(budget, 16);
+            spend(budget, 16 + content_bytes(other));
             other.to_bson()
         }
     }
@@ -182,8 +187,12 @@ pub fn abbreviate(text: &str, bytes_max: usize) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{COMMANDS_WITH_SECRETS, SECRET_COMMANDS, command, has_secrets, without_values};
-    use quire_bson::{DocBuf, Document, doc};
+    use super::{
+        COMMANDS_WITH_SECRETS, SECRET_COMMANDS, arguments, command, has_secrets, without_values,
+    };
+    use quire_bson::{
+        Binary, BinarySubtype, Bson, DocBuf, Document, JavaScriptCodeWithScope, Regex, doc,
+    };
 
     fn redacted(body: Document, bytes_max: usize) -> Document {
         command(DocBuf::from(&body).as_raw(), bytes_max)
@@ -201,6 +210,12 @@ mod tests {
         );
         let hello = redacted(doc! {"hello": 1, "speculativeAuthenticate": {"payload": "p"}}, 1000);
         assert_eq!(hello, doc! {"hello": 1, "speculativeAuthenticate": "xxx"});
+
+        let script = |password| JavaScriptCodeWithScope {
+            code: "f()".into(),
+            scope: doc! {"pwd": password},
+        };
+        assert_eq!(redacted(doc! {"map": script("secret")}, 1000), doc! {"map": script("xxx")});
     }
 
     #[test]
@@ -217,6 +232,30 @@ mod tests {
         let body = doc! {"find": "c", "filter": {"a": {"$in": [1, "x"]}}, "limit": 1};
         let hidden = doc! {"find": "###", "filter": {"a": {"$in": ["###", "###"]}}, "limit": "###"};
         assert_eq!(without_values(&body), hidden);
+    }
+
+    #[test]
+    fn every_type_counts_towards_the_size() {
+        let text = "x".repeat(1000);
+        let scoped = |code: &str, scope| JavaScriptCodeWithScope { code: code.to_owned(), scope };
+        let values: [Bson; 8] = [
+            Bson::Null,
+            text.clone().into(),
+            Bson::Symbol(text.clone()),
+            Bson::JavaScriptCode(text.clone()),
+            Binary { subtype: BinarySubtype::Generic, bytes: vec![0; 1000] }.into(),
+            Regex { pattern: text.clone().try_into().unwrap(), options: "".try_into().unwrap() }
+                .into(),
+            scoped(&text, doc! {}).into(),
+            scoped("", (0..120).fold(doc! {}, |inner, _| doc! {"a": inner})).into(),
+        ];
+        for value in values {
+            let kind = value.element_type();
+            let body = DocBuf::from(&doc! {"query": vec![value; 1000]});
+
+            let bytes = DocBuf::from(&arguments(body.as_raw(), 5000)).as_bytes().len();
+            assert!((500..6100).contains(&bytes), "{kind:?}: {bytes}");
+        }
     }
 
     #[test]
