@@ -166,7 +166,7 @@ def test_omitted_long_terms_do_not_displace_short_ones(client: Client) -> None:
     collection.insert_one({"long": values, "n": 1})
     collection.create_search_index({"definition": {"mappings": {"dynamic": True, "fields": {"long": {"type": "token"}}}}})
 
-    assert [matches("long", values[200]), matches("long", values[-1]), matches("n", 1)] == [1, 0, 1]
+    assert [matches("long", values[100]), matches("long", values[-1]), matches("n", 1)] == [1, 0, 1]
     assert "partly indexed" in next(collection.list_search_indexes())["message"]
 
     collection.insert_many([{"p" * 4000: list(range(4200)), "n": 2}, {"p" * 4000: "w " * 13_000, "t": "tea"}])

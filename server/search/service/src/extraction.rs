@@ -27,7 +27,7 @@ const TERM_OVERHEAD_BYTES: usize = 40;
 /// tantivy writes its term dictionary with a checkpoint only every few thousand terms, whatever their
 /// length. The bytes by which terms exceed this length therefore have their own limit in each budget.
 const LONG_TERM_BYTES: usize = 256;
-const EXCESS_BYTES_MAX: usize = 2 << 20;
+const EXCESS_BYTES_MAX: usize = 1 << 20;
 
 const PATH_BYTES_MAX: usize = 4096;
 /// Separates the elements of an array, so that phrases do not span them.
@@ -68,8 +68,8 @@ pub(crate) fn extract(definition: &SearchDefinition, doc: RawDoc<'_>) -> Result<
 
     let is_truncated = extractor.analysis_budget.is_exhausted()
         || extractor.traversal_budget.is_exhausted()
-        || extractor.text_budget.has_omitted_terms()
-        || extractor.value_budget.has_omitted_terms();
+        || extractor.text_budget.has_omitted_terms
+        || extractor.value_budget.has_omitted_terms;
     Ok(Extracted { entries: extractor.entries, is_truncated })
 }
 
@@ -83,18 +83,23 @@ struct Budget {
     bytes: usize,
     /// By how many bytes the long terms so far exceed [`LONG_TERM_BYTES`], including the omitted ones.
     excess_bytes: usize,
+    has_omitted_terms: bool,
 }
 
 impl Budget {
     fn new(bytes: usize) -> Budget {
-        Budget { bytes, excess_bytes: 0 }
+        Budget { bytes, excess_bytes: 0, has_omitted_terms: false }
     }
 
     /// Returns whether a term may be indexed, and if so charges for it. An omitted long term takes no
     /// room from short ones.
     fn admit(&mut self, term_bytes: usize) -> bool {
         self.excess_bytes += term_bytes.saturating_sub(LONG_TERM_BYTES);
-        self.may_admit(term_bytes) && self.spend(term_bytes)
+        if term_bytes > TERM_BYTES_MAX || !self.may_admit(term_bytes) {
+            self.has_omitted_terms = true;
+            return false;
+        }
+        self.spend(term_bytes)
     }
 
     /// Returns false if no further term of at least this length will be admitted.
@@ -104,11 +109,8 @@ impl Budget {
 
     fn spend(&mut self, bytes: usize) -> bool {
         self.bytes = self.bytes.saturating_sub(bytes + TERM_OVERHEAD_BYTES);
+        self.has_omitted_terms |= self.bytes == 0;
         self.bytes > 0
-    }
-
-    fn has_omitted_terms(&self) -> bool {
-        self.bytes == 0 || self.excess_bytes > EXCESS_BYTES_MAX
     }
 }
 
@@ -184,7 +186,10 @@ impl Extractor {
 
             let listed = fields.get(element.key()).map(Box::as_ref);
             let Some(field) = listed.or(dynamic) else { continue };
-            let Some(path) = child_path(parent, element.key()) else { continue };
+            let Some(path) = child_path(parent, element.key()) else {
+                self.value_budget.has_omitted_terms = true;
+                continue;
+            };
             self.term(TermKind::Exists, &path, "");
             if self.vector(field, &path, element.value()).is_some() && !field.has(TermKind::Number)
             {
@@ -299,7 +304,7 @@ impl Draft {
             if position > POSITION_MAX || !budget.may_admit(prefix.len()) {
                 return ControlFlow::Break(());
             }
-            if bytes <= TERM_BYTES_MAX && budget.admit(bytes) {
+            if budget.admit(bytes) {
                 length.positions +=
                     u32::from(length.last_position.replace(position) != Some(position));
                 length.tokens += 1;

@@ -45,6 +45,16 @@ fn omitted_long_terms_do_not_displace_short_ones() {
 }
 
 #[test]
+fn content_under_an_overlong_path_is_reported_as_omitted() {
+    let dynamic = doc! { "dynamic": true };
+    assert!(!extracted(&dynamic, &doc! { "p".repeat(4095): "tea" }).is_truncated);
+    assert!(extracted(&dynamic, &doc! { "p".repeat(4096): "tea" }).is_truncated);
+
+    let field = doc! { "type": "string", "multi": { "m".repeat(66_000): { "type": "string" } } };
+    assert!(extracted(&doc! { "fields": { "t": field } }, &doc! { "t": "tea" }).is_truncated);
+}
+
+#[test]
 fn every_kind_of_term_obeys_the_limit_on_long_terms() {
     let fields: [(&str, Bson); 5] = [
         ("string", "tea".into()),

@@ -24,7 +24,7 @@ use twox_hash::XxHash3_64;
 const STEP_TIME: Duration = Duration::from_millis(200);
 
 /// A step also ends after this much of long terms, because writing them cannot be interrupted.
-const STEP_LONG_TERM_BYTES: usize = 1 << 20;
+const STEP_LONG_TERM_BYTES: usize = 512 << 10;
 
 #[derive(Default)]
 pub(super) struct Writer {
