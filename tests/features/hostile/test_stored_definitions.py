@@ -190,3 +190,13 @@ def test_resolution_of_large_roles_can_be_interrupted(db: Database[Document]) ->
     for user in users:
         db.command("createUser", user, pwd="x", roles=roles, mechanisms=["SCRAM-SHA-1"])
     assert code_of(db, {"usersInfo": users}, showPrivileges=True, maxTimeMS=50) == MAX_TIME_EXPIRED
+
+
+def test_index_paths_through_a_long_string_are_limited(db: Database[Document]) -> None:
+    indexes = [{"key": {f"text.k{index}_{field}": 1 for field in range(32)}, "name": f"i{index}"} for index in range(63)]
+    db.command("createIndexes", "items", indexes=indexes)
+
+    db.items.insert_one({"text": "aé€😀" * 10_000})
+    with pytest.raises(OperationFailure, match="index"):
+        db.items.insert_one({"text": "aé€😀" * 1_500_000})
+    assert db.items.count_documents({}) == 1

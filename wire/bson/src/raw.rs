@@ -2,12 +2,15 @@
 //!
 //! A [`RawDoc`] wraps bytes that [`crate::validate`] accepted or that this process wrote. On other
 //! input, iteration stops at the first malformed element instead of panicking.
+//!
+//! Text is validated with SIMD instructions, because the standard library is many times slower for text that is not ASCII.
 
 use crate::field_name::FieldName;
 use crate::hooks::{call_checkpoint_hook, elements_to_decode};
 use crate::layout::{i32_at, is_framed, key_at, memchr_nul, value_length};
 use bson::oid::ObjectId;
 use bson::{Bson, Decimal128, Document};
+use simdutf8::basic::from_utf8;
 
 /// The number of elements that a lookup passes between checkpoints. Callers treat a lookup as one step, and
 /// can repeat it for each of thousands of paths in a request.
@@ -133,7 +136,7 @@ impl<'a> RawElement<'a> {
 
     /// Returns the key, which validation guarantees to be UTF-8.
     pub fn key(self) -> &'a str {
-        std::str::from_utf8(self.key).unwrap_or_default()
+        from_utf8(self.key).unwrap_or_default()
     }
 
     /// Returns the key's bytes, avoiding the UTF-8 check.
@@ -158,6 +161,7 @@ impl<'a> RawElement<'a> {
         self.value
     }
 
+    /// Decodes the value. Text is validated again, which takes linear time.
     #[inline]
     pub fn value(self) -> RawValue<'a> {
         RawValue::decode(self.tag, self.value)
@@ -451,8 +455,8 @@ fn decode_rare(tag: u8, bytes: &[u8]) -> Option<RawValue<'_>> {
             let split = memchr_nul(bytes)?;
             let options = bytes.get(split + 1..bytes.len().checked_sub(1)?)?;
             RawValue::Regex {
-                pattern: std::str::from_utf8(bytes.get(..split)?).ok()?,
-                options: std::str::from_utf8(options).ok()?,
+                pattern: from_utf8(bytes.get(..split)?).ok()?,
+                options: from_utf8(options).ok()?,
             }
         }
         0x0C => {
@@ -486,7 +490,7 @@ fn decode_rare(tag: u8, bytes: &[u8]) -> Option<RawValue<'_>> {
 /// Decodes a BSON string, stripping its length prefix and terminator.
 #[inline]
 fn text(bytes: &[u8]) -> Option<&str> {
-    std::str::from_utf8(bytes.get(4..bytes.len().checked_sub(1)?)?).ok()
+    from_utf8(bytes.get(4..bytes.len().checked_sub(1)?)?).ok()
 }
 
 fn object_id(bytes: &[u8]) -> Option<ObjectId> {

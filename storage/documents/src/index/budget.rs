@@ -14,7 +14,7 @@
 use super::{IndexKeys, KeyError, add_keys};
 use crate::checkpoints::continue_after_checkpoint;
 use crate::{Index, IndexState, IndexStorage};
-use quire_bson::{RawDoc, RawValue};
+use quire_bson::{RawDoc, RawElement, RawValue};
 use quire_collation::{CollatedValue, KeyTooLarge, ValueOrder};
 use quire_keys::IndexKind;
 
@@ -40,6 +40,9 @@ const LONG_ENTRY_BYTES: usize = 4 << 10;
 
 /// Reading this many bytes of a document costs as much as generating one byte of index entries.
 const READ_BYTES_PER_UNIT: usize = 16;
+
+/// The same for text, whose UTF-8 is validated each time that it is decoded.
+const TEXT_BYTES_PER_UNIT: usize = 64;
 
 /// How much key generation work, in bytes of index entries, is done between checks for
 /// interruption.
@@ -154,7 +157,7 @@ impl KeyBudget {
             element.key_bytes() == name.as_bytes()
         });
         self.charge(cost)?;
-        Ok(found.map(|element| element.value()))
+        found.map(|element| self.decode(element)).transpose()
     }
 
     /// Parses `name` as an array index and returns that element, charging the scan to the budget.
@@ -166,7 +169,17 @@ impl KeyBudget {
         self.charge(name.len() / READ_BYTES_PER_UNIT)?;
         let Some(position) = quire_keys::array_position(name) else { return Ok(None) };
         self.charge(position.min(array.as_bytes().len() / 2))?;
-        Ok(array.nth(position).map(|element| element.value()))
+        array.nth(position).map(|element| self.decode(element)).transpose()
+    }
+
+    /// Decodes an element, and charges for its text. Each of thousands of paths can reach the same
+    /// long string without producing a long key.
+    pub(super) fn decode<'d>(&mut self, element: RawElement<'d>) -> Result<RawValue<'d>, KeyError> {
+        let value = element.value();
+        if !matches!(value, RawValue::Document(_) | RawValue::Array(_) | RawValue::Binary { .. }) {
+            self.charge(element.value_bytes().len() / TEXT_BYTES_PER_UNIT)?;
+        }
+        Ok(value)
     }
 }
 

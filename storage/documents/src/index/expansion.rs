@@ -183,12 +183,9 @@ impl<'d, 's> Expansion<'s, '_> {
             return self.element(RawValue::Null, slots, &positions, missing);
         }
         for element in reached.array {
-            let value = if reached.is_single_value {
-                RawValue::Array(reached.array)
-            } else {
-                element.value()
-            };
-            let inside = element.value().as_document().unwrap_or(RawDoc::EMPTY);
+            let item = self.budget.decode(element)?;
+            let value = if reached.is_single_value { RawValue::Array(reached.array) } else { item };
+            let inside = item.as_document().unwrap_or(RawDoc::EMPTY);
             self.within(value, inside, slots, &positions, missing)?;
         }
         Ok(())

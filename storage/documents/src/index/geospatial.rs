@@ -206,8 +206,10 @@ fn each_nested_value<'d>(
                 return each_nested_value(element, rest, budget, visit);
             }
             budget.charge(items.count())?;
-            let mut inner = items.iter().filter_map(|item| item.value().as_document());
-            inner.try_for_each(|inner| each_value(inner, path, budget, visit))
+            items.iter().try_for_each(|item| match budget.decode(item)? {
+                RawValue::Document(inner) => each_value(inner, path, budget, visit),
+                _ => Ok(()),
+            })
         }
         _ => Ok(()),
     }

@@ -269,6 +269,29 @@ fn oversized_wildcard_keys_are_rejected_early() {
 }
 
 #[test]
+fn each_path_pays_for_the_text_that_it_decodes() {
+    let text = "é".repeat(1 << 20);
+    let code = Bson::JavaScriptCode(text.clone());
+    let cases = [
+        ("s.k", Bson::from(1), doc! { "s": &text }),
+        ("s.k", Bson::from(1), doc! { "s": code }),
+        ("s.0.k", Bson::from(1), doc! { "s": [&text] }),
+        ("s.k", Bson::from(1), doc! { "s": [&text] }),
+        ("s.k", Bson::from("2dsphere"), doc! { "s": [&text] }),
+        ("s.k.$**", Bson::from(1), doc! { "s": [&text] }),
+    ];
+    for (path, kind, document) in cases {
+        let index = index(&doc! { path: kind }, &doc! {});
+        let document = DocBuf::from(&document);
+        let mut generator = KeyGenerator::new(document.as_raw(), 8);
+
+        // Only the first index pays for reading the whole document.
+        let accepted = (0..5000).take_while(|_| generator.keys(&index).is_ok()).count();
+        assert!((1000..2048).contains(&accepted), "{path}: {accepted}");
+    }
+}
+
+#[test]
 fn parallel_arrays_are_rejected() {
     let index = index(&doc! {"a": 1, "b": 1}, &doc! {});
     let error = keys(&index, &doc! {"a": [1], "b": [2]}).unwrap_err();

@@ -81,7 +81,8 @@ impl<'s> FieldWalk<'s> {
             self.path.push_str(element.key());
             self.charge_scope_lookup()?;
             if self.scope.may_include_under(&self.path) {
-                self.field(element.value())?;
+                let value = self.budget.decode(element)?;
+                self.field(value)?;
             }
             self.path.truncate(above);
         }
@@ -94,7 +95,11 @@ impl<'s> FieldWalk<'s> {
         if items.is_empty() {
             return self.add(RawValue::Undefined);
         }
-        items.iter().try_for_each(|item| self.value(item.value()))
+        for item in items {
+            let value = self.budget.decode(item)?;
+            self.value(value)?;
+        }
+        Ok(())
     }
 
     fn value(&mut self, value: RawValue<'_>) -> Result<(), KeyError> {
