@@ -68,7 +68,7 @@ pub fn command(body: RawDoc<'_>, bytes_max: usize) -> Document {
         if budget == 0 {
             break;
         }
-        redacted.insert(key, value);
+        insert_first(&mut redacted, key, value);
     }
     redacted
 }
@@ -82,11 +82,12 @@ pub fn arguments(body: RawDoc<'_>, bytes_max: usize) -> Document {
     for argument in &own {
         let mut budget = bytes_max / own.len();
         let name = truncate_text(argument.key(), &mut budget);
-        if SECRET_FIELDS.contains(&argument.key()) {
-            redacted.insert(name, REDACTED);
+        let shown_value = if SECRET_FIELDS.contains(&argument.key()) {
+            Bson::from(REDACTED)
         } else {
-            redacted.insert(name, value(argument.value(), &mut budget, DEPTH_MAX));
-        }
+            value(argument.value(), &mut budget, DEPTH_MAX)
+        };
+        insert_first(&mut redacted, &name, shown_value);
     }
     redacted
 }
@@ -102,6 +103,11 @@ fn hidden(value: &Bson) -> Bson {
         Bson::Array(items) => Bson::Array(items.iter().map(hidden).collect()),
         _ => Bson::from(HIDDEN),
     }
+}
+
+/// Keeps the first of duplicate fields, which is the one that a lookup in the command finds.
+fn insert_first(redacted: &mut Document, key: &str, value: Bson) {
+    redacted.entry(key.to_owned()).or_insert(value);
 }
 
 fn spend(budget: &mut usize, bytes: usize) {
@@ -154,7 +160,7 @@ fn document(doc: RawDoc<'_>, budget: &mut usize, depth: usize) -> Document {
         } else {
             value(element.value(), budget, depth.saturating_sub(1))
         };
-        redacted.insert(key, shown_value);
+        insert_first(&mut redacted, key, shown_value);
     }
     redacted
 }
@@ -191,7 +197,8 @@ mod tests {
         COMMANDS_WITH_SECRETS, SECRET_COMMANDS, arguments, command, has_secrets, without_values,
     };
     use quire_bson::{
-        Binary, BinarySubtype, Bson, DocBuf, Document, JavaScriptCodeWithScope, Regex, doc,
+        Binary, BinarySubtype, Bson, DocBuf, DocBuilder, Document, JavaScriptCodeWithScope, Regex,
+        doc,
     };
 
     fn redacted(body: Document, bytes_max: usize) -> Document {
@@ -256,6 +263,19 @@ mod tests {
             let bytes = DocBuf::from(&arguments(body.as_raw(), 5000)).as_bytes().len();
             assert!((500..6100).contains(&bytes), "{kind:?}: {bytes}");
         }
+    }
+
+    #[test]
+    fn first_of_duplicate_fields_is_shown() {
+        let mut nested = DocBuilder::new();
+        nested.append_str("a", "used").append_str("a", "ignored");
+        let mut body = DocBuilder::new();
+        body.append_doc("op", nested.finish().as_raw()).append_str("op", "ignored");
+        let body = body.finish();
+
+        let expected = doc! {"op": {"a": "used"}};
+        assert_eq!(arguments(body.as_raw(), 1000), expected);
+        assert_eq!(command(body.as_raw(), 1000), expected);
     }
 
     #[test]
