@@ -490,17 +490,58 @@ def test_audit_events_do_not_expand_their_command(tenant: Tenant, tmp_path: Path
             database.command(command)
 
 
+def deep_document() -> Document:
+    """Returns less than 1 kB that is 60 times larger when it is decoded."""
+    document: Document = {}
+    for _ in range(140):
+        document = {"": document}
+    return document
+
+
 def test_denied_commands_do_not_expand_the_scopes_of_scripts(tenant: Tenant) -> None:
     tenant.root.hostile.command("createUser", USER, pwd=PASSWORD, roles=["read"])
-    scope: Document = {}
-    for _ in range(140):
-        scope = {"": scope}
-    message = encode({"planCacheClear": "items", "query": [Code("", scope)] * 2000})
+    message = encode({"planCacheClear": "items", "query": [Code("", deep_document())] * 2000})
 
     with ExitStack() as held, ThreadPoolExecutor(20) as threads:
         connections = [held.enter_context(closing(Connection(tenant.server))) for _ in range(20)]
         for _ in range(3):
             assert not any(reply["ok"] for reply in threads.map(lambda connection: connection.exchange(message), connections))
+
+
+class PausedLines(list[str]):
+    """Blocks the reader of a server's output."""
+
+    def __init__(self) -> None:
+        self.resumed = Event()
+
+    def append(self, line: str) -> None:
+        self.resumed.wait()
+        super().append(line)
+
+
+def is_idle(server: Server) -> bool:
+    before = server.cpu_seconds()
+    time.sleep(2)
+    return server.cpu_seconds() - before < 0.1
+
+
+@pytest.mark.tier2
+def test_audit_events_that_wait_for_the_console_stay_small() -> None:
+    with Server(*LIMIT, "--auth", "--auditDestination", "console") as server, ExitStack() as held, ThreadPoolExecutor(60) as threads:
+        Tenant(server, held).root.hostile.command("createUser", USER, pwd=PASSWORD, roles=["dbOwner"])
+        connections = [held.enter_context(closing(Connection(server))) for _ in range(60)]
+        message = encode({"createUser": "new", "pwd": "secret", "roles": [], "customData": {"a": [deep_document()] * 250}, "maxTimeMS": 1})
+
+        server.lines = PausedLines()
+        replies = [threads.submit(connection.exchange, message) for connection in connections]
+        try:
+            eventually(lambda: is_idle(server), "the requests to wait")
+            assert sum(not reply.done() for reply in replies) > 30
+        finally:
+            server.lines.resumed.set()
+
+        wait(replies)
+        assert memory_mib(server) <= TOLERATED_MIB
 
 
 def test_audit_events_list_a_bounded_part_of_the_roles(tenant: Tenant, tmp_path: Path) -> None:

@@ -74,20 +74,26 @@ impl AuditLog {
         self.sink.rotate()
     }
 
-    fn write(&self, mut record: Document, connection: &[u8]) {
-        let bytes = DocBuf::from(&record);
+    /// Writes the record if the filter selects it. The sink may block, so the decoded record is freed first.
+    fn write(&self, record: Document, connection: &[u8]) {
+        if self.selects(&record) {
+            let encoded = self.encode(record, connection);
+            self.sink.write(&encoded);
+        }
+    }
 
+    fn selects(&self, record: &Document) -> bool {
         // Keep the record if the filter fails or needs omitted roles, because the client may have caused that.
         let is_selected = self.filter.as_ref().map(|filter| {
             let is_incomplete = record.contains_key("omittedRoles") && filter.may_read("roles")?;
-            if is_incomplete { Ok(true) } else { filter.matches(bytes.as_raw()) }
+            if is_incomplete { Ok(true) } else { filter.matches(DocBuf::from(record).as_raw()) }
         });
-        if matches!(is_selected, Some(Ok(false))) {
-            return;
-        }
+        !matches!(is_selected, Some(Ok(false)))
+    }
 
+    fn encode(&self, mut record: Document, connection: &[u8]) -> Vec<u8> {
         match self.format {
-            AuditFormat::Bson => self.sink.write(bytes.as_bytes()),
+            AuditFormat::Bson => DocBuf::from(&record).into_bytes(),
             AuditFormat::Json => {
                 // Use the legacy Extended JSON form for binary data; audit log consumers support no
                 // other.
@@ -95,7 +101,7 @@ impl AuditLog {
                 record.insert("uuid", id);
                 let mut line = json::text(&record);
                 line.push('\n');
-                self.sink.write(line.as_bytes());
+                line.into_bytes()
             }
         }
     }

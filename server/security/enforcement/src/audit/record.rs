@@ -2,7 +2,7 @@
 
 use super::{AuditEvent, AuditLog, uninterrupted};
 use crate::SecurityState;
-use quire_bson::{Binary, BinarySubtype, DateTime, Document, doc};
+use quire_bson::{Binary, BinarySubtype, DateTime, DocBuf, Document, doc};
 use quire_privileges::{RoleName, UserName};
 use quire_request::client::Client;
 use std::net::SocketAddr;
@@ -35,6 +35,28 @@ pub(super) fn user_document(user: &UserName) -> Document {
     doc! { "user": &*user.user, "db": &*user.database }
 }
 
+/// An event that waits for its turn. It is encoded, because any number of commands can be blocked by a slow
+/// destination, and a decoded document can be dozens of times larger.
+struct PendingEvent {
+    kind: &'static str,
+    param: DocBuf,
+    result: i32,
+}
+
+impl PendingEvent {
+    fn new(event: AuditEvent) -> PendingEvent {
+        PendingEvent { kind: event.kind, param: DocBuf::from(&event.param), result: event.result }
+    }
+
+    fn decode(self) -> AuditEvent {
+        AuditEvent {
+            kind: self.kind,
+            param: self.param.as_raw().to_document(),
+            result: self.result,
+        }
+    }
+}
+
 impl SecurityState {
     /// Writes an event to the audit log, if auditing is enabled and the filter matches. `client` is
     /// `None` for internal events.
@@ -50,7 +72,8 @@ impl SecurityState {
     ) {
         let Some(log) = &self.audit_log else { return };
         uninterrupted(|| {
-            for (number, event) in events.into_iter().enumerate() {
+            let pending: Vec<_> = events.into_iter().map(PendingEvent::new).collect();
+            for (number, event) in pending.into_iter().map(PendingEvent::decode).enumerate() {
                 let roles_bytes_max =
                     if number < FIRST_RECORDS { ROLES_BYTES_MAX } else { LATER_ROLES_BYTES_MAX };
                 self.write_record(log, client, event, roles_bytes_max);
