@@ -237,6 +237,9 @@ impl ReplicaShared {
 
     pub(crate) fn set_tick(&self, tick: Duration) {
         let micros = u64::try_from(tick.as_micros()).unwrap_or(u64::MAX);
+
+        // The threads read the tick under this lock before they sleep, so they cannot miss the notification.
+        let _queue = self.queue.lock();
         self.tick_micros.store(micros, Ordering::Relaxed);
         self.work.notify_one();
         self.keepalive_wakeup.notify_one();

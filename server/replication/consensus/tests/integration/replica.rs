@@ -9,3 +9,4 @@ mod keepalive;
 mod messages;
 mod recovery;
 mod shutdown;
+mod ticks;
