@@ -33,6 +33,7 @@ FLAGS = (*LIMIT, "--emulateVersion", "9.0")
 ATTACKERS = 4
 CONNECTIONS_TO_PRIMARY = 6
 MAX_TIME_MILLIS = 1000
+REPORT_EVERY = 200
 ROUND_MAX_CPU_SECONDS = 10
 INTERNAL_ERROR = 1
 UNAUTHORIZED = 13
@@ -112,10 +113,12 @@ def term(cluster: ReplicaSet) -> int:
     return cluster.admin("replSetGetStatus")["term"]
 
 
-def send_attacks(attacker: Attacker, queue: Iterator[Attack], observers: list[Future[None]]) -> Counter[int]:
+def send_attacks(attacker: Attacker, queue: Iterator[tuple[int, Attack]], observers: list[Future[None]]) -> Counter[int]:
     outcomes: Counter[int] = Counter()
     with closing(attacker):
-        for attack in queue:
+        for number, attack in queue:
+            if number % REPORT_EVERY == 0:
+                print(f"Sending attack {number}", flush=True)
             outcomes.update(attacker.send(attack, MAX_TIME_MILLIS))
             assert INTERNAL_ERROR not in outcomes, str(attack)
             if any(observer.done() for observer in observers):
@@ -159,7 +162,8 @@ def attack_and_restart(attacks: list[Attack]) -> None:
         targets = [cluster.primary()] * CONNECTIONS_TO_PRIMARY + cluster.secondaries()
         attackers = [Attacker(targets) for _ in range(ATTACKERS)]
 
-        queue = iter(attacks)
+        print(f"{len(attacks)} attacks to send", flush=True)
+        queue = enumerate(attacks, start=1)
         delays: list[float] = []
         checks = [
             lambda: check_bystander(bystander, targets[0], attackers, delays),
