@@ -13,6 +13,7 @@ from observers import OVERLOADED, Bystander
 from operands import Document
 from pymongo.errors import OperationFailure
 
+from harness.fail_points import fail_point
 from harness.replica_set import ReplicaSet
 from harness.server import CPU_STALL, TEST_COMMANDS, Client, Server
 from harness.waiting import eventually
@@ -73,6 +74,21 @@ def test_single_stall_is_reported_and_suspends_nothing() -> None:
         assert (reported["command"], reported["opId"]) == ("quireDefect", operation["opid"])
         assert client.admin.command("serverStatus")["isolation"]["cpuStalls"] == 1
         assert not is_suspended(client)
+
+
+def test_apply_beyond_its_cost_is_reported() -> None:
+    with expecting_stalls() as held:
+        server = held.enter_context(Server(*FLAGS))
+        client = held.enter_context(server.client(socketTimeoutMS=120_000))
+        client.hostile.items.create_index("keys")
+
+        # So many keys are applied on the replica thread, not on that of the connection.
+        with fail_point(client, "quireSlowApply", "alwaysOn", cpuTimeMS=3000):
+            client.hostile.items.insert_one({"keys": list(range(50_000))})
+
+        reported = server.wait_for_log(CPU_STALL, timeout=120)["attr"]
+        assert 300 < reported["allowedMillis"] < reported["cpuMillis"]
+        assert reported["logIndex"] > 0
 
 
 @pytest.mark.parametrize("after_millis", [0, 100], ids=["on a worker", "with a CPU permit"])

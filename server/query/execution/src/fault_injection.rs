@@ -1,8 +1,10 @@
 //! Fault injection for the state machine, for whole-server tests.
 //!
 //! Installed only when test commands are enabled. The fail point `quireFailApply` makes entries
-//! fail to apply, and `rsSyncApplyStop` stops a follower from applying any.
+//! fail to apply, `quireSlowApply` makes them expensive, and `rsSyncApplyStop` stops a follower from
+//! applying any.
 
+use crate::spin;
 use quire_failpoints::FailPoints;
 use quire_log::{
     AppliedPosition, Completeness, Entry, EntryKind, Fatal, LogIndex, PrefetchJob, SnapshotExport,
@@ -50,6 +52,9 @@ impl StateMachine for FailPointStateMachine {
         if !passes(&self.points, entries) {
             let reason = "apply failed because the quireFailApply fail point is enabled".to_owned();
             return Err(Fatal::retryable(reason));
+        }
+        if let Some(slow) = self.points.quire_slow_apply.enter() {
+            spin(slow.cpu_time);
         }
         self.machine.apply(entries)
     }

@@ -44,7 +44,7 @@ pub use concurrency::{
     BatchRejection, ChangeVerdict, CurrentRow, DuplicateKey, ProposedPosition, RowChange,
     StatementRecord, key_error,
 };
-pub use cpu_time::thread_cpu_time;
+pub use cpu_time::{spin, thread_cpu_time};
 pub use creation::{
     Creation, IdentitySource, NewCollection, check_case, check_creatable, check_writable,
     create_collection, create_collection_within, create_with_uuid, ensure_collection,

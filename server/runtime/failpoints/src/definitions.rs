@@ -13,6 +13,7 @@ pub mod quire_election;
 pub mod quire_fail_apply;
 pub mod quire_peer_traffic;
 pub mod quire_refuse_allocation;
+pub mod quire_slow_apply;
 pub mod quire_task;
 pub mod rs_sync_apply_stop;
 pub mod stepdown_hang;

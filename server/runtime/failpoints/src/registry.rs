@@ -12,12 +12,14 @@ use crate::definitions::quire_disk::Disk;
 use crate::definitions::quire_election::Election;
 use crate::definitions::quire_peer_traffic::PeerTraffic;
 use crate::definitions::quire_refuse_allocation::RefuseAllocation;
+use crate::definitions::quire_slow_apply::SlowApply;
 use crate::definitions::quire_task::TaskFault;
 use crate::definitions::{
     disable_stapling, fail_command, fail_get_more_after_cursor_checkout, max_time_always_time_out,
     max_time_never_time_out, on_primary_transactional_write, quire_block_client_threads,
     quire_client_bytes, quire_disk, quire_election, quire_fail_apply, quire_peer_traffic,
-    quire_refuse_allocation, quire_task, rs_sync_apply_stop, stepdown_hang, stop_repl_producer,
+    quire_refuse_allocation, quire_slow_apply, quire_task, rs_sync_apply_stop, stepdown_hang,
+    stop_repl_producer,
 };
 use crate::point::{FailPoint, FailPointControl};
 use crate::requests::AppNameFilter;
@@ -39,6 +41,7 @@ pub struct FailPoints {
     pub quire_fail_apply: FailPoint<()>,
     pub quire_peer_traffic: FailPoint<PeerTraffic>,
     pub quire_refuse_allocation: FailPoint<RefuseAllocation>,
+    pub quire_slow_apply: FailPoint<SlowApply>,
     pub quire_task: FailPoint<TaskFault>,
     pub rs_sync_apply_stop: FailPoint<()>,
     pub stepdown_hang: FailPoint<()>,
@@ -89,6 +92,7 @@ static REGISTRY: &[RegisteredFailPoint] = &[
         name: quire_refuse_allocation::NAME,
         switch: |points| &points.quire_refuse_allocation,
     },
+    RegisteredFailPoint { name: quire_slow_apply::NAME, switch: |points| &points.quire_slow_apply },
     RegisteredFailPoint { name: quire_task::NAME, switch: |points| &points.quire_task },
     RegisteredFailPoint {
         name: rs_sync_apply_stop::NAME,

@@ -30,8 +30,27 @@ thread_local! {
 /// The owner of the work that a thread runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Activity {
-    Connection { id: i64 },
-    Task { name: &'static str },
+    Connection {
+        id: i64,
+    },
+    Task {
+        name: &'static str,
+    },
+    /// Applying a batch of log entries, which cannot yield.
+    Apply {
+        first_index: u64,
+        /// The CPU time that the batch may use in addition to the detector's threshold.
+        allowance: Duration,
+    },
+}
+
+impl Activity {
+    fn allowance(self) -> Duration {
+        match self {
+            Activity::Apply { allowance, .. } => allowance,
+            Activity::Connection { .. } | Activity::Task { .. } => Duration::ZERO,
+        }
+    }
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -199,7 +218,7 @@ impl Observation {
         };
 
         // The detector itself may have been descheduled since it read the position.
-        if cpu_time < threshold || *thread.position.lock() != position {
+        if cpu_time < threshold + activity.allowance() || *thread.position.lock() != position {
             return None;
         }
         self.state = StallState::Reported;
@@ -210,8 +229,8 @@ impl Observation {
 #[cfg(test)]
 mod tests {
     use super::{
-        Activity, CpuStallDetector, THIS_THREAD, note_progress, wake_watched_tasks, watch,
-        watch_task,
+        Activity, CpuStallDetector, THIS_THREAD, current_activity, note_progress,
+        wake_watched_tasks, watch, watch_task,
     };
     use std::hint::black_box;
     use std::sync::mpsc::channel;
@@ -235,13 +254,14 @@ mod tests {
     fn reports_only_computing_without_progress_and_only_once() {
         let mut detector = CpuStallDetector::default();
         let mut count_stalls = |step: fn()| {
+            let activity = current_activity().unwrap_or(ACTIVITY);
             let mut stalls = Vec::new();
             for _ in 0..5 {
                 step();
                 stalls.extend(detector.poll(THRESHOLD));
             }
-            let count = stalls.iter().filter(|stall| stall.activity == ACTIVITY).count();
-            assert_eq!(detector.stalled().contains(&ACTIVITY), count > 0);
+            let count = stalls.iter().filter(|stall| stall.activity == activity).count();
+            assert_eq!(detector.stalled().contains(&activity), count > 0);
             count
         };
 
@@ -254,6 +274,10 @@ mod tests {
             note_progress();
         };
         assert_eq!(watch(ACTIVITY, || count_stalls(cooperative)), 0);
+
+        let applying = |allowance| Activity::Apply { first_index: 3, allowance };
+        assert_eq!(watch(applying(THRESHOLD), || count_stalls(compute)), 1);
+        assert_eq!(watch(applying(100 * THRESHOLD), || count_stalls(compute)), 0);
     }
 
     #[test]

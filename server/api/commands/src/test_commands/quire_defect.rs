@@ -6,7 +6,7 @@
 use super::quire_snapshot::OVER_ALL_DATABASES;
 use quire_bson::{DocBuf, RawValue, doc};
 use quire_errors::{CommandError, Result};
-use quire_execution::thread_cpu_time;
+use quire_execution::{spin, thread_cpu_time};
 use quire_query::interruption::checkpoint;
 use quire_request::command::{Audit, DataUse};
 use quire_request::reply::Reply;
@@ -47,8 +47,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
             black_box(vec![1_u8; BUFFER_BYTES].leak());
         }
         RawValue::String("spin") => {
-            spin(cooperative, checkpoint)?;
-            spin(stalled, || Ok(()))?;
+            spin_with_checkpoints(cooperative)?;
+            spin(stalled);
         }
         _ => {
             return Err(CommandError::bad_value(
@@ -59,11 +59,11 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     Ok(Reply::with(|_| {}))
 }
 
-fn spin(cpu_time: Duration, check: fn() -> Result<()>) -> Result<()> {
+fn spin_with_checkpoints(cpu_time: Duration) -> Result<()> {
     let started = thread_cpu_time();
     while thread_cpu_time() - started < cpu_time {
-        check()?;
-        black_box((0..100_000_u64).map(black_box).sum::<u64>());
+        checkpoint()?;
+        spin(Duration::from_micros(50));
     }
     Ok(())
 }

@@ -7,7 +7,9 @@ use crate::options::StartMode;
 use crate::proposal::{LostCause, Payload, Proposal, ProposalLost, QueuedProposal, Ticket, Waiter};
 use crate::raft_core::{CoreWork, Synced};
 use quire_log::{Entry, EntryKind, Fatal, FatalKind, LogIndex, Timestamp};
+use quire_tasks::cpu_stalls::{self, Activity};
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Limits on how much of the log is applied at once, so that Raft messages are not delayed.
 const MAX_BYTES_PER_CALL: usize = 16 << 20;
@@ -16,6 +18,12 @@ const MAX_ENTRIES_PER_CALL: usize = 4_000;
 /// The limits for a thread that also serves clients. Applying this much takes up to about 20 ms.
 const MAX_INLINE_BYTES: usize = 1 << 20;
 const MAX_INLINE_ENTRIES: usize = 256;
+
+/// Twice the CPU time that applying should need for each unit of an entry's weight and computation cost.
+const ALLOWANCE_PER_UNIT: Duration = Duration::from_nanos(200);
+
+/// Covers the work that an entry's cost omits, such as rewriting the document that a small update changes.
+const ALLOWANCE_PER_ENTRY: Duration = Duration::from_millis(100);
 
 impl Member {
     /// Returns whether the member accepts proposals.
@@ -257,7 +265,7 @@ impl Member {
             }
 
             self.meter.begin_step(weight);
-            if let Err(fatal) = self.apply_step(&step) {
+            if let Err(fatal) = watch_step(&step, cost, || self.apply_step(&step)) {
                 return match fatal.kind {
                     FatalKind::Corruption => self.stop_applying(fatal, last, settled),
                     _ => self.apply_failed(step, fatal, settled),
@@ -350,4 +358,17 @@ impl Member {
             self.writer.compact(durable, self.wall_seconds, &self.core);
         }
     }
+}
+
+/// Applies a step under the CPU stall detector. Applying cannot yield, so it may take as long as its
+/// `cost` justifies. A step that exceeds this allowance does work that the leader has not limited.
+fn watch_step<T>(step: &[Entry], cost: usize, apply: impl FnOnce() -> T) -> T {
+    // A step on a connection's thread counts as part of that connection's work.
+    let (None, Some(first)) = (cpu_stalls::current_activity(), step.first()) else {
+        return apply();
+    };
+
+    let times = |each: Duration, count: usize| each * u32::try_from(count).unwrap_or(u32::MAX);
+    let allowance = times(ALLOWANCE_PER_UNIT, cost) + times(ALLOWANCE_PER_ENTRY, step.len());
+    cpu_stalls::watch(Activity::Apply { first_index: first.index.0, allowance }, apply)
 }

@@ -102,6 +102,16 @@ fn log_stall(stall: &CpuStall, operation: Option<&Operation>) {
     let (connection, task) = match stall.activity {
         Activity::Connection { id } => (Some(id), None),
         Activity::Task { name } => (None, Some(name)),
+        Activity::Apply { first_index, allowance } => {
+            return tracing::warn!(
+                target: "CONTROL",
+                id = 7_148_001,
+                cpuMillis = stall.cpu_time.as_millis() as u64,
+                allowedMillis = allowance.as_millis() as u64,
+                logIndex = first_index,
+                "CPU stall: applying log entries takes longer than their cost allows"
+            );
+        }
     };
 
     tracing::warn!(
