@@ -53,9 +53,11 @@ pub use row_update::{RowDifference, RowLogging, UpdatedRow, has_same_id, id_docu
 pub struct Effects {
     /// The leader's wall clock time, in milliseconds since the Unix epoch. Reported in the oplog.
     pub wall_millis: i64,
-    /// The leader's [cost](crate::KeyGenerator::cost) of the index keys that applying the entry generates.
-    /// It selects the thread that applies the entry, and affects no data. Zero if it is negligible.
-    pub key_cost: usize,
+    /// The work of applying the entry that its size does not show: the [cost](crate::KeyGenerator::cost) of its
+    /// index keys, and the bytes of the documents that it patches. Zero if it is negligible.
+    ///
+    /// It selects the thread that applies the entry and the CPU time that counts as a stall, and affects no data.
+    pub computation_cost: usize,
     /// The names for the collection and index ids in `effects`. Only oplog readers need them.
     pub names: EntryNames,
     pub effects: Vec<Effect>,

@@ -749,7 +749,7 @@ impl StateMachine for Documents {
     fn computation_cost(&self, entries: &[Entry]) -> usize {
         // Applying a malformed entry reports its error.
         let writes = entries.iter().filter(|entry| entry.kind == EntryKind::Effects);
-        let costs = writes.filter_map(|entry| Effects::key_cost_of(&entry.payload).ok());
+        let costs = writes.filter_map(|entry| Effects::computation_cost_of(&entry.payload).ok());
         costs.fold(0, usize::saturating_add)
     }
 

@@ -337,7 +337,7 @@ impl ConcurrencyControl {
 
     fn entry(&self, catalog: &Catalog, effects: Vec<Effect>, now_millis: i64) -> PlannedEntry {
         let names = EntryNames::of(&effects, catalog);
-        self.entry_of(Effects { wall_millis: now_millis, key_cost: 0, names, effects })
+        self.entry_of(Effects { wall_millis: now_millis, computation_cost: 0, names, effects })
     }
 
     fn entry_of(&self, effects: Effects) -> PlannedEntry {

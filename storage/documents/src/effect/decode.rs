@@ -21,18 +21,18 @@ impl Effects {
         input.i64()
     }
 
-    /// Returns [`Effects::key_cost`] without decoding the effects or verifying the checksum.
-    pub(crate) fn key_cost_of(bytes: &[u8]) -> Result<usize, MalformedRecord> {
-        Ok(Header::read(&mut BinaryReader::new(bytes))?.key_cost)
+    /// Returns [`Effects::computation_cost`] without decoding the effects or verifying the checksum.
+    pub(crate) fn computation_cost_of(bytes: &[u8]) -> Result<usize, MalformedRecord> {
+        Ok(Header::read(&mut BinaryReader::new(bytes))?.computation_cost)
     }
 
     pub fn decode(bytes: &Bytes) -> Result<Effects, MalformedRecord> {
         check_version(*bytes.first().ok_or(MalformedRecord::Truncated)?)?;
         let mut input = BinaryReader::with_checksum(bytes)?;
-        let Header { wall_millis, names, count, key_cost } = Header::read(&mut input)?;
+        let Header { wall_millis, names, count, computation_cost } = Header::read(&mut input)?;
         let effects = (0..count).map(|_| read(&mut input, bytes)).collect::<Result<Vec<_>, _>>()?;
         input.end()?;
-        Ok(Effects { wall_millis, key_cost, names, effects })
+        Ok(Effects { wall_millis, computation_cost, names, effects })
     }
 }
 
@@ -41,7 +41,7 @@ struct Header {
     wall_millis: i64,
     names: EntryNames,
     count: usize,
-    key_cost: usize,
+    computation_cost: usize,
 }
 
 impl Header {
@@ -52,16 +52,16 @@ impl Header {
         // The smallest encoded change is only its tag.
         let count = input.count(1)?;
 
-        let mut key_cost = 0;
-        if matches!(input.clone().u8(), Ok(tag::KEY_COST)) {
+        let mut computation_cost = 0;
+        if matches!(input.clone().u8(), Ok(tag::COMPUTATION_COST)) {
             input.u8()?;
-            key_cost = input.len()?;
+            computation_cost = input.len()?;
             // Every value has exactly one encoding.
-            if key_cost == 0 {
+            if computation_cost == 0 {
                 return Err(MalformedRecord::Number);
             }
         }
-        Ok(Header { wall_millis, names, count, key_cost })
+        Ok(Header { wall_millis, names, count, computation_cost })
     }
 }
 

@@ -12,7 +12,7 @@
 //! | number of index specifications | `len` |
 //! | each specification | id, `doc` |
 //! | number of effects | `len` |
-//! | cost of the index keys, unless zero | the tag `KEY_COST`, then `len` |
+//! | cost of the index keys, unless zero | the tag `COMPUTATION_COST`, then `len` |
 //! | each effect | its type [`tag`], then its fields in the order of [`Effect`] |
 //! | checksum | the CRC-32C of everything before it |
 //!
@@ -59,7 +59,7 @@ pub(super) mod tag {
     pub(in crate::effect) const PRIOR_VERSION: u8 = 29;
     pub(in crate::effect) const LAYER_CONTENTS: u8 = 30;
     /// Precedes the effects, and is not one of them.
-    pub(in crate::effect) const KEY_COST: u8 = 31;
+    pub(in crate::effect) const COMPUTATION_COST: u8 = 31;
     pub(in crate::effect) const REQUIRE_SELF_CONTAINED_ENTRIES: u8 = 32;
 }
 
@@ -76,9 +76,9 @@ impl Effects {
         out.i64(self.wall_millis);
         self.names.write(&mut out);
         out.len(self.effects.len());
-        if self.key_cost > 0 {
-            out.u8(tag::KEY_COST);
-            out.len(self.key_cost);
+        if self.computation_cost > 0 {
+            out.u8(tag::COMPUTATION_COST);
+            out.len(self.computation_cost);
         }
         for effect in &self.effects {
             write(&mut out, effect);

@@ -242,9 +242,9 @@ fn names() -> impl Strategy<Value = EntryNames> {
 fn effects() -> impl Strategy<Value = Effects> {
     let list = proptest::collection::vec(effect(), 0..6);
     let fields = (any::<i64>(), prop_oneof![Just(0), 0..1_usize << 32], names(), list);
-    fields.prop_map(|(wall_millis, key_cost, names, effects)| Effects {
+    fields.prop_map(|(wall_millis, computation_cost, names, effects)| Effects {
         wall_millis,
-        key_cost,
+        computation_cost,
         names,
         effects,
     })
@@ -329,7 +329,7 @@ fn encoding_matches_documented_format() {
     let before = PriorRow { bytes: 300, inserted_at: Timestamp::new(2, 9) };
     let effects = Effects {
         wall_millis: 1,
-        key_cost: 40,
+        computation_cost: 40,
         names: EntryNames::new(vec![collection], Vec::new()),
         effects: vec![deletion(Some(id), Some(before))],
     };
@@ -348,7 +348,7 @@ fn encoding_matches_documented_format() {
     ]
     .concat();
     assert_eq!(effects.encode(), sealed(&written));
-    assert_eq!(Effects::key_cost_of(&effects.encode()).ok(), Some(40));
+    assert_eq!(Effects::computation_cost_of(&effects.encode()).ok(), Some(40));
     assert!(effects.names.encoded_bytes() >= 26);
 }
 

@@ -211,13 +211,17 @@ impl<'a> PreparedWrites<'a> {
 }
 
 impl PlannedEntry {
-    /// Sets the cost of the index keys, and logs it for the other members unless it is negligible.
+    /// Sets the cost of the index keys, and logs the entry's [`Effects::computation_cost`] for the other members.
     pub(super) fn with_key_cost(mut self, key_cost: usize) -> PlannedEntry {
-        const LOGGED_KEY_COST_MIN: usize = 4 << 10;
+        const LOGGED_COST_MIN: usize = 4 << 10;
 
         self.key_cost = key_cost;
-        if key_cost >= LOGGED_KEY_COST_MIN {
-            self.effects.key_cost = key_cost;
+
+        // The parts of a transaction are only staged until this entry commits them.
+        let patched_by_parts: usize = self.parts.iter().map(|(_, part)| part.omitted_bytes()).sum();
+        let computation_cost = key_cost + self.effects.omitted_bytes() + patched_by_parts;
+        if computation_cost >= LOGGED_COST_MIN {
+            self.effects.computation_cost = computation_cost;
         }
         self
     }

@@ -13,7 +13,7 @@ fn events(effects: Vec<Effect>) -> Vec<Document> {
     let namespace = Namespace::new("db", "c").unwrap();
     let known = CollectionName { id: COLLECTION, uuid: [5; 16], namespace, series_fields: None };
     let names = EntryNames::new(vec![known], Vec::new());
-    let content = Effects { wall_millis: 9000, key_cost: 0, names, effects };
+    let content = Effects { wall_millis: 9000, computation_cost: 0, names, effects };
     let changes = (0..content.effects.len())
         .filter_map(|position| LoggedChange::at(position, &content, Timestamp::new(9, 7)));
     let event = |change: LoggedChange<'_>| {

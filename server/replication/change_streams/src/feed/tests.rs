@@ -115,8 +115,12 @@ fn large_events_are_not_cached() {
         }
     };
     let names = EntryNames::new(vec![known], Vec::new());
-    let effects =
-        Effects { wall_millis: 0, key_cost: 0, names, effects: vec![update(0), update(100)] };
+    let effects = Effects {
+        wall_millis: 0,
+        computation_cost: 0,
+        names,
+        effects: vec![update(0), update(100)],
+    };
     let entry = Entry {
         index: LogIndex(1),
         term: Term(1),

@@ -22,7 +22,7 @@ const MAX_INLINE_ENTRIES: usize = 256;
 /// Twice the CPU time that applying should need for each unit of an entry's weight and computation cost.
 const ALLOWANCE_PER_UNIT: Duration = Duration::from_nanos(200);
 
-/// Covers the work that an entry's cost omits, such as rewriting the document that a small update changes.
+/// Covers the work that an entry's cost omits, such as a catalog change.
 const ALLOWANCE_PER_ENTRY: Duration = Duration::from_millis(100);
 
 impl Member {

@@ -224,6 +224,29 @@ fn transaction_estimates_its_entry_size() {
 }
 
 #[test]
+fn commit_entry_logs_the_cost_of_patched_documents() {
+    const TEXT_BYTES: usize = 100_000;
+    const PATCHES: usize = 3;
+
+    for unsplit_bytes_max in [usize::MAX, 0] {
+        let mut primary = Primary::with_rows();
+        primary.control.set_entry_sizes(EntrySizes { unsplit_bytes_max, part_bytes: 1 });
+
+        // The first update grows the document, and the others are logged as diffs.
+        let mut transaction = primary.begin();
+        for n in 0..=PATCHES as i32 {
+            let seen = row_in(&mut transaction, "a", 1).unwrap();
+            let change = update(1, seen, doc! { "_id": 1, "n": n, "text": "x".repeat(TEXT_BYTES) });
+            assert_eq!(primary.write_in(&mut transaction, "a", change).unwrap(), "accepted");
+        }
+        primary.commit(&mut transaction).unwrap();
+
+        let logged = primary.proposed.last().unwrap().effects.computation_cost;
+        assert!(logged >= PATCHES * TEXT_BYTES, "logged {logged}, split at {unsplit_bytes_max}");
+    }
+}
+
+#[test]
 fn split_transaction_is_pending_until_last_entry() {
     let mut primary = Primary::with_rows();
     primary.control.set_entry_sizes(EntrySizes { unsplit_bytes_max: 0, part_bytes: 1 });

@@ -82,7 +82,10 @@ impl ConcurrencyControl {
             let names = all_names.subset_for(&effects);
             let next = next_position(position, &effects);
             effects.push(Effect::StagePart(position));
-            parts.push((Timestamp(time), Effects { wall_millis, key_cost: 0, names, effects }));
+            parts.push((
+                Timestamp(time),
+                Effects { wall_millis, computation_cost: 0, names, effects },
+            ));
             position = next;
         }
         let count = u32::try_from(parts.len()).unwrap_or(u32::MAX);
@@ -91,7 +94,7 @@ impl ConcurrencyControl {
             Effect::PublishParts { parts: count },
             Effect::RecordStatements { session, txn_number, revision: commit, statements },
         ];
-        let effects = Effects { wall_millis, key_cost: 0, names: all_names, effects };
+        let effects = Effects { wall_millis, computation_cost: 0, names: all_names, effects };
         PlannedEntry { parts, ..self.entry_of(effects) }
     }
 }
