@@ -54,6 +54,7 @@ const REVIEWED: &[(&str, usize, &str)] = &[
     ("server/operations/cli/src/progress_bar.rs", 1, "the signal handler of a command line tool"),
     ("server/query/javascript/src/launcher.rs", 3, "the parent thread of the script processes, their reaper, and an in-process worker"),
     ("server/replication/consensus/src/replica.rs", 1, "Raft aborts the process after a panic"),
+    ("server/runtime/logging/src/audit_file.rs", 1, "the audit log on the console"),
     ("server/runtime/logging/src/writer.rs", 1, "the server log"),
     ("server/runtime/process/src/shutdown.rs", 1, "waits for the end of standard input"),
     ("server/runtime/threads/src/compute_threads.rs", 2, "the scheduler"),

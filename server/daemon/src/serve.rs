@@ -130,7 +130,7 @@ async fn run(
     let parameters = parts::parameters(&settings, emulated_version)?;
     umask.change(parameters.umask());
     let keys = parts::key_file(&settings)?;
-    let audit_log = audit_file::open(&settings)?;
+    let audit_log = audit_file::open(&settings, &logging)?;
     let repository =
         settings.backup.as_ref().map(|backup| backup_repository::open(&backup.location, true));
     let backup = settings.backup.as_ref().zip(repository.transpose()?);

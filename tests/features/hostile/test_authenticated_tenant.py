@@ -2,6 +2,7 @@
 
 import base64
 import json
+import os
 import socket
 import time
 import uuid
@@ -542,6 +543,31 @@ def test_audit_events_that_wait_for_the_console_stay_small() -> None:
 
         wait(replies)
         assert memory_mib(server) <= TOLERATED_MIB
+
+
+def test_requests_that_wait_for_the_audit_console_hold_no_thread() -> None:
+    with Server(*LIMIT, "--auth", "--auditDestination", "console") as server, ExitStack() as held:
+        root = Tenant(server, held).root
+        root.bystander.items.insert_one({})
+        monitor = held.enter_context(socket.create_connection(("127.0.0.1", server.port), REPLY_TIMEOUT_SECONDS))
+        unauthenticated = [held.enter_context(socket.create_connection(("127.0.0.1", server.port), REPLY_TIMEOUT_SECONDS)) for _ in range(400)]
+
+        # These events exceed both the pipe's buffer and the queue's limit.
+        lines = server.lines = PausedLines()
+        try:
+            for connection in unauthenticated:
+                connection.sendall(encode({"find": "items", "filter": {"text": "x" * 2000}}))
+            eventually(lambda: is_idle(server), "the requests to wait")
+
+            assert len(list(Path(f"/proc/{server.pid}/task").iterdir())) < 200 + 4 * os.cpu_count()
+            assert root.bystander.items.find_one()
+            monitor.sendall(encode({"hello": 1}))
+            assert read_reply(monitor.makefile("rb"))["ok"]
+        finally:
+            lines.resumed.set()
+
+        assert not any(read_reply(connection.makefile("rb"))["ok"] for connection in unauthenticated)
+        eventually(lambda: sum('"atype":"authCheck"' in line for line in lines) == len(unauthenticated), "all events to arrive")
 
 
 def test_audit_events_list_a_bounded_part_of_the_roles(tenant: Tenant, tmp_path: Path) -> None:

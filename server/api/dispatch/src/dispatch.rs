@@ -45,14 +45,29 @@ pub enum Response {
 
 /// Runs one request to completion. Dropping the future cancels the command.
 pub async fn run(server: &Arc<Server>, client: &Arc<Client>, request: &Request) -> Response {
-    match respond(server, client, request).await {
+    let security = server.security();
+    if !is_monitoring(request) {
+        let tenant = || tenant_of(security, client, request.database());
+        security.wait_for_audit_capacity(client, tenant).await;
+    }
+
+    let response = match respond(server, client, request).await {
         Ok(response) => response,
         Err(error) => {
             server.counters().failed(&error);
             legacy::record_rejection(server, client, &error);
             Response::Answer(Trailer::bare(server).end(Err(error)))
         }
-    }
+    };
+
+    security.wait_for_audit_events(client).await;
+    response
+}
+
+/// Returns whether this is a request with which drivers monitor the server. Those are never audited.
+fn is_monitoring(request: &Request) -> bool {
+    matches!(request.command_name(), "hello" | "isMaster" | "ismaster")
+        && request.body().get("speculativeAuthenticate").is_none()
 }
 
 /// Runs a request. Returns `Err` only if it fails before being registered as an operation.

@@ -27,6 +27,15 @@ pub trait RemoteEnd: fmt::Debug + Send + Sync {
     fn has_hung_up(&self) -> bool;
 }
 
+/// A connection's state in the queue of the audit log.
+#[derive(Debug)]
+pub struct AuditProgress {
+    /// The tenant for which the current request was admitted. A login changes [`Client::last_tenant`], but not this.
+    pub tenant: Tenant,
+    /// Identifies the latest records of the current request, if it has any.
+    pub last_push: Option<u64>,
+}
+
 #[derive(Debug)]
 pub struct Client {
     /// The `connectionId`, assigned from 1 in order of acceptance.
@@ -45,6 +54,7 @@ pub struct Client {
     pub lingering_quota: Option<FairQuota>,
     /// What the connection allocates outside its operations, and its large replies. It counts for [`Client::last_tenant`].
     pub memory: MemoryAccount,
+    pub audit_progress: Mutex<AuditProgress>,
     metadata: OnceLock<DocBuf>,
     /// The topology version last sent by a streaming `hello` on this connection.
     streamed: Mutex<Option<i64>>,
@@ -83,6 +93,10 @@ impl Client {
             is_tunnelled: false,
             lingering_quota: None,
             memory: MemoryAccount::default(),
+            audit_progress: Mutex::new(AuditProgress {
+                tenant: Tenant::ANONYMOUS,
+                last_push: None,
+            }),
             metadata: OnceLock::new(),
             streamed: Mutex::new(None),
             closed: AtomicBool::new(false),

@@ -1,27 +1,27 @@
 //! Audit log output, to a file or standard output.
 //!
-//! Unlike the server log it has no queue: each record is handed to the operating system before the
-//! client gets its reply. A write failure is logged but does not block requests.
+//! Each record is handed to the operating system before the client gets its reply. A request writes to a
+//! file itself. The console's reader can stop at any time, so it has a queue and a writer thread. A write
+//! failure is logged but does not block requests.
 
-use crate::{FileOptions, LogFile, Rotation};
+use crate::{FileOptions, LogFile, Logging, Rotation};
 use parking_lot::Mutex;
-use quire_config::exit::BAD_OPTIONS;
+use quire_config::exit::{ABRUPT, BAD_OPTIONS};
 use quire_config::{AuditDestination, LogDestination, LogRotation, Settings};
 use quire_process::exit::FatalError;
-use quire_security::audit::{AuditFormat, AuditLog, AuditSink};
+use quire_security::audit::{AuditFormat, AuditLog, AuditQueue, AuditSink};
+use quire_tasks::run_essential_blocking;
 use std::io::{self, Write};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use tokio::task::block_in_place;
+use std::thread;
 
-/// Opens the configured audit log, if any.
-pub fn open(settings: &Settings) -> Result<Option<AuditLog>, FatalError> {
+/// Opens the configured audit log, if any. [`Logging::flush`] then waits for its records too.
+pub fn open(settings: &Settings, logging: &Logging) -> Result<Option<AuditLog>, FatalError> {
     let Some(wanted) = &settings.audit else { return Ok(None) };
     let bad_option = |what: String| FatalError::new(BAD_OPTIONS, what);
     let (output, format) = match &wanted.destination {
-        AuditDestination::Console => {
-            (AuditOutput::Console(Mutex::new(Box::new(io::stdout()))), AuditFormat::Json)
-        }
+        AuditDestination::Console => (AuditOutput::Console, AuditFormat::Json),
         AuditDestination::File { path, bson } => {
             let rotation = match settings.log.destination {
                 LogDestination::File { rotation: LogRotation::Reopen, .. } => Rotation::Reopen,
@@ -36,13 +36,32 @@ pub fn open(settings: &Settings) -> Result<Option<AuditLog>, FatalError> {
         }
     };
     let sink = Arc::new(AuditFile { output, is_failing: AtomicBool::new(false) });
-    AuditLog::new(sink, format, wanted.filter.as_deref())
-        .map(Some)
-        .map_err(|error| bad_option(format!("Bad value for auditLog.filter: {}", error.message())))
+    let mut log = AuditLog::new(sink, format, wanted.filter.as_deref()).map_err(|error| {
+        bad_option(format!("Bad value for auditLog.filter: {}", error.message()))
+    })?;
+
+    if matches!(wanted.destination, AuditDestination::Console) {
+        let queue = logging.audit_queue.get_or_init(|| log.start_queue());
+        start_writer(queue.clone())
+            .map_err(|error| FatalError::new(ABRUPT, format!("cannot start threads: {error}")))?;
+    }
+    Ok(Some(log))
+}
+
+/// Starts the writer thread, which runs until the process exits.
+fn start_writer(queue: Arc<AuditQueue>) -> io::Result<()> {
+    thread::Builder::new().name("audit".to_owned()).spawn(move || {
+        run_essential_blocking(|| {
+            loop {
+                queue.write_round();
+            }
+        });
+    })?;
+    Ok(())
 }
 
 enum AuditOutput {
-    Console(Mutex<Box<dyn Write + Send>>),
+    Console,
     File(Mutex<LogFile>),
 }
 
@@ -54,9 +73,7 @@ struct AuditFile {
 impl AuditSink for AuditFile {
     fn write(&self, record: &[u8]) {
         let written = match &self.output {
-            // Writing to the console may block. Use `block_in_place`, so that a slow reader delays
-            // only the audited request and not other tasks on this thread.
-            AuditOutput::Console(console) => block_in_place(|| console.lock().write_all(record)),
+            AuditOutput::Console => io::stdout().write_all(record),
             AuditOutput::File(file) => file.lock().write(record),
         };
         let was_failing = self.is_failing.swap(written.is_err(), Ordering::Relaxed);
@@ -78,51 +95,8 @@ impl AuditSink for AuditFile {
 
     fn rotate(&self) -> Result<(), String> {
         match &self.output {
-            AuditOutput::Console(_) => Ok(()),
+            AuditOutput::Console => Ok(()),
             AuditOutput::File(file) => file.lock().rotate().map_err(|error| error.to_string()),
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::{AuditFile, AuditOutput};
-    use parking_lot::Mutex;
-    use quire_security::audit::AuditSink;
-    use std::io::{self, Write};
-    use std::sync::Arc;
-    use std::sync::atomic::{AtomicBool, Ordering};
-    use std::sync::mpsc::{Receiver, channel};
-    use std::time::Duration;
-    use tokio::runtime::Builder;
-
-    struct FullPipe(Receiver<()>);
-
-    impl Write for FullPipe {
-        fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-            let read = self.0.recv_timeout(Duration::from_secs(30));
-            read.map(|()| bytes.len()).map_err(io::Error::other)
-        }
-
-        fn flush(&mut self) -> io::Result<()> {
-            Ok(())
-        }
-    }
-
-    #[test]
-    fn blocked_console_does_not_block_other_tasks() {
-        let runtime = Builder::new_multi_thread().worker_threads(1).build().unwrap();
-        let (reader, pipe) = channel();
-        let output = AuditOutput::Console(Mutex::new(Box::new(FullPipe(pipe))));
-        let log = Arc::new(AuditFile { output, is_failing: AtomicBool::new(false) });
-        let own = log.clone();
-        let audited = runtime.spawn(async move { own.write(b"{}") });
-        let other = runtime.spawn(async move { reader.send(()) });
-        runtime.block_on(audited).unwrap();
-        runtime.block_on(other).unwrap().unwrap();
-        assert!(
-            !log.is_failing.load(Ordering::Relaxed),
-            "the blocked write starved the other task"
-        );
     }
 }

@@ -41,9 +41,10 @@ mod timestamp;
 mod writer;
 
 use std::io;
-use std::sync::Arc;
-use std::time::Duration;
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
 
+use quire_security::audit::AuditQueue;
 use tracing_subscriber::layer::SubscriberExt as _;
 
 pub use component::Component;
@@ -68,6 +69,7 @@ pub struct Logging {
     queue: Arc<LineQueue>,
     verbosities: Arc<Verbosities>,
     recent: Arc<RecentLines>,
+    audit_queue: OnceLock<Arc<AuditQueue>>,
 }
 
 impl Logging {
@@ -88,6 +90,7 @@ impl Logging {
             queue,
             verbosities: Arc::new(Verbosities::new(verbosity)),
             recent: Arc::new(RecentLines::default()),
+            audit_queue: OnceLock::new(),
         }))
     }
 
@@ -118,9 +121,11 @@ impl Logging {
         self.queue.rotate(timeout)
     }
 
-    /// Waits until all earlier lines are written. Returns false on timeout.
+    /// Waits until all earlier lines and audit records are written. Returns false on timeout.
     pub fn flush(&self, timeout: Duration) -> bool {
-        self.queue.flush(timeout)
+        let started = Instant::now();
+        let is_audit_written = self.audit_queue.get().is_none_or(|queue| queue.flush(timeout));
+        self.queue.flush(timeout.saturating_sub(started.elapsed())) && is_audit_written
     }
 
     /// Returns the number of lines dropped because the queue was full.

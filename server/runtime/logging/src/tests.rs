@@ -27,7 +27,12 @@ impl MemoryLog {
         writer::start(Arc::clone(&queue), LogOutput::Memory(Arc::clone(&bytes))).expect("thread");
         let verbosities = Arc::new(Verbosities::new(verbosity));
         Self {
-            log: Logging { queue, verbosities, recent: Arc::new(RecentLines::default()) },
+            log: Logging {
+                queue,
+                verbosities,
+                recent: Arc::new(RecentLines::default()),
+                audit_queue: OnceLock::new(),
+            },
             bytes,
         }
     }

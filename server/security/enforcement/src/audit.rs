@@ -8,16 +8,21 @@ mod commands;
 mod database_replacement;
 mod direct_auth_mutation;
 mod filter_parser;
+mod queue;
 mod record;
 
 pub use commands::{AuditContext, AuditedCommand};
+pub use queue::AuditQueue;
 
+use crate::SecurityState;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use quire_bson::{DocBuf, Document, doc};
 use quire_compat::json;
 use quire_errors::{CommandError, Result};
+use quire_memory::Tenant;
 use quire_query::interruption::supervised;
+use quire_request::client::Client;
 use quire_telemetry::profiling::ProfileFilter;
 use std::sync::Arc;
 
@@ -51,6 +56,8 @@ pub struct AuditLog {
     sink: Arc<dyn AuditSink>,
     format: AuditFormat,
     filter: Option<ProfileFilter>,
+    /// Without a queue, each request writes its own records.
+    queue: Option<Arc<AuditQueue>>,
 }
 
 impl AuditLog {
@@ -67,18 +74,30 @@ impl AuditLog {
                 Some(ProfileFilter::parse(DocBuf::from(&condition).as_raw(), &Arc::default())?)
             }
         };
-        Ok(AuditLog { sink, format, filter })
+        Ok(AuditLog { sink, format, filter, queue: None })
+    }
+
+    /// Sends all records through a queue, for a sink that can block. The caller must run its writer.
+    pub fn start_queue(&mut self) -> Arc<AuditQueue> {
+        self.queue.insert(Arc::new(AuditQueue::new(self.sink.clone()))).clone()
     }
 
     pub fn rotate(&self) -> Result<(), String> {
         self.sink.rotate()
     }
 
-    /// Writes the record if the filter selects it. The sink may block, so the decoded record is freed first.
-    fn write(&self, record: Document, connection: &[u8]) {
-        if self.selects(&record) {
-            let encoded = self.encode(record, connection);
-            self.sink.write(&encoded);
+    /// Writes or queues those of one command's records that the filter selects.
+    fn write(
+        &self,
+        client: Option<&Client>,
+        records: impl IntoIterator<Item = Document>,
+        connection: &[u8],
+    ) {
+        let selected = records.into_iter().filter(|record| self.selects(record));
+        let encoded = selected.map(|record| self.encode(record, connection));
+        match &self.queue {
+            Some(queue) => queue.push(client, encoded),
+            None => encoded.for_each(|record| self.sink.write(&record)),
         }
     }
 
@@ -107,6 +126,27 @@ impl AuditLog {
     }
 }
 
+impl SecurityState {
+    /// Waits while the audit log's destination is too far behind with the tenant's events. Call it before
+    /// a request that may be audited.
+    pub async fn wait_for_audit_capacity(&self, client: &Client, tenant: impl FnOnce() -> Tenant) {
+        if let Some(queue) = self.audit_queue() {
+            queue.admit(client, tenant()).await;
+        }
+    }
+
+    /// Waits until the client's events have been written. Call it before replying.
+    pub async fn wait_for_audit_events(&self, client: &Client) {
+        if let Some(queue) = self.audit_queue() {
+            queue.wait_for_records_of(client).await;
+        }
+    }
+
+    fn audit_queue(&self) -> Option<&AuditQueue> {
+        self.audit_log.as_ref()?.queue.as_deref()
+    }
+}
+
 /// Runs `work` so that no time limit, kill or shortage of memory can end it.
 fn uninterrupted(work: impl FnOnce()) {
     supervised(&mut None, work);
@@ -120,7 +160,7 @@ mod tests {
     use std::sync::Arc;
 
     #[derive(Default)]
-    struct Lines(Mutex<String>);
+    pub(super) struct Lines(pub(super) Mutex<String>);
 
     impl AuditSink for Lines {
         fn write(&self, record: &[u8]) {
@@ -138,7 +178,7 @@ mod tests {
         let filter = r#"{ $expr: { $gt: [{ $toInt: "$name" }, 5] } }"#;
         let log = AuditLog::new(lines.clone(), AuditFormat::Json, Some(filter)).unwrap();
         for name in ["1", "7", "not a number"] {
-            log.write(doc! {"name": name}, &[7; 16]);
+            log.write(None, [doc! {"name": name}], &[7; 16]);
         }
 
         assert_eq!(lines.0.lock().lines().count(), 2);
@@ -149,7 +189,7 @@ mod tests {
     fn json_format_uses_legacy_binary_encoding() {
         let lines = Arc::new(Lines::default());
         let log = AuditLog::new(lines.clone(), AuditFormat::Json, None).unwrap();
-        log.write(doc! {"atype": "shutdown", "uuid": 1, "result": 0}, &[7; 16]);
+        log.write(None, [doc! {"atype": "shutdown", "uuid": 1, "result": 0}], &[7; 16]);
         let line = r#"{"atype":"shutdown","uuid":{"$binary":"BwcHBwcHBwcHBwcHBwcHBw==","$type":"04"},"result":0}"#;
         assert_eq!(*lines.0.lock(), format!("{line}\n"));
         let refused = AuditLog::new(lines, AuditFormat::Json, Some("{ $nonesuch: 1 }"));

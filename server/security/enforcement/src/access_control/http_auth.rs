@@ -32,7 +32,19 @@ pub async fn authorize_http_request(
     let Some((user, password)) = authorization.and_then(parse_basic_auth) else { return Ok(false) };
 
     let client = Arc::new(Client::new(0, remote));
-    let rights = match authenticate(security, &client, user.clone(), password).await {
+    security.wait_for_audit_capacity(&client, || client.anonymous_tenant()).await;
+    let is_allowed = may_read_metrics(security, &client, user, password).await;
+    security.wait_for_audit_events(&client).await;
+    is_allowed
+}
+
+async fn may_read_metrics(
+    security: &Arc<SecurityState>,
+    client: &Arc<Client>,
+    user: UserName,
+    password: Zeroizing<String>,
+) -> Result<bool> {
+    let rights = match authenticate(security, client, user.clone(), password).await {
         Err(error) if error.code() == Code::AuthenticationFailed => return Ok(false),
         outcome => outcome?,
     };
@@ -42,7 +54,7 @@ pub async fn authorize_http_request(
     if !is_allowed {
         let denial =
             CommandError::new(Code::Unauthorized, "the user lacks the serverStatus privilege");
-        report_failure(security, &client, &user, BASIC_SCHEME, &denial);
+        report_failure(security, client, &user, BASIC_SCHEME, &denial);
     }
     Ok(is_allowed)
 }

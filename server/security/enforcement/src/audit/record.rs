@@ -1,8 +1,8 @@
 //! Builds audit records: adds the timestamp, connection, users and roles to an event.
 
-use super::{AuditEvent, AuditLog, uninterrupted};
+use super::{AuditEvent, uninterrupted};
 use crate::SecurityState;
-use quire_bson::{Binary, BinarySubtype, DateTime, DocBuf, Document, doc};
+use quire_bson::{Binary, BinarySubtype, DateTime, Document, doc};
 use quire_privileges::{RoleName, UserName};
 use quire_request::client::Client;
 use std::net::SocketAddr;
@@ -35,60 +35,17 @@ pub(super) fn user_document(user: &UserName) -> Document {
     doc! { "user": &*user.user, "db": &*user.database }
 }
 
-/// An event that waits for its turn. It is encoded, because any number of commands can be blocked by a slow
-/// destination, and a decoded document can be dozens of times larger.
-struct PendingEvent {
-    kind: &'static str,
-    param: DocBuf,
-    result: i32,
+/// What all records of one command have in common.
+#[derive(Clone, Copy)]
+struct RecordOrigin<'a> {
+    client: Option<&'a Client>,
+    connection: [u8; 16],
+    time: DateTime,
 }
 
-impl PendingEvent {
-    fn new(event: AuditEvent) -> PendingEvent {
-        PendingEvent { kind: event.kind, param: DocBuf::from(&event.param), result: event.result }
-    }
-
-    fn decode(self) -> AuditEvent {
-        AuditEvent {
-            kind: self.kind,
-            param: self.param.as_raw().to_document(),
-            result: self.result,
-        }
-    }
-}
-
-impl SecurityState {
-    /// Writes an event to the audit log, if auditing is enabled and the filter matches. `client` is
-    /// `None` for internal events.
-    pub fn audit(&self, client: Option<&Client>, event: AuditEvent) {
-        self.audit_all(client, [event]);
-    }
-
-    /// Like [`SecurityState::audit`], for the events of one command.
-    pub(super) fn audit_all(
-        &self,
-        client: Option<&Client>,
-        events: impl IntoIterator<Item = AuditEvent>,
-    ) {
-        let Some(log) = &self.audit_log else { return };
-        uninterrupted(|| {
-            let pending: Vec<_> = events.into_iter().map(PendingEvent::new).collect();
-            for (number, event) in pending.into_iter().map(PendingEvent::decode).enumerate() {
-                let roles_bytes_max =
-                    if number < FIRST_RECORDS { ROLES_BYTES_MAX } else { LATER_ROLES_BYTES_MAX };
-                self.write_record(log, client, event, roles_bytes_max);
-            }
-        });
-    }
-
-    fn write_record(
-        &self,
-        log: &AuditLog,
-        client: Option<&Client>,
-        event: AuditEvent,
-        roles_bytes_max: usize,
-    ) {
-        let connection = self.connection_uuid(client.map_or(0, |client| client.id));
+impl RecordOrigin<'_> {
+    fn record(self, event: AuditEvent, roles_bytes_max: usize) -> Document {
+        let RecordOrigin { client, connection, time } = self;
         let end = |address: fn(&Client) -> Option<SocketAddr>| match client {
             None => doc! { "isSystemUser": true },
             Some(client) => match address(client) {
@@ -106,7 +63,7 @@ impl SecurityState {
 
         let mut record = doc! {
             "atype": event.kind,
-            "ts": DateTime::from_millis(self.host.now_millis()),
+            "ts": time,
             "uuid": Binary { subtype: BinarySubtype::Uuid, bytes: connection.to_vec() },
             "local": end(|client| client.local_address),
             "remote": end(|client| client.remote),
@@ -118,7 +75,33 @@ impl SecurityState {
         if omitted_roles > 0 {
             record.insert("omittedRoles", omitted_roles as i64);
         }
-        log.write(record, &connection);
+        record
+    }
+}
+
+impl SecurityState {
+    /// Writes an event to the audit log, if auditing is enabled and the filter matches. `client` is
+    /// `None` for internal events.
+    pub fn audit(&self, client: Option<&Client>, event: AuditEvent) {
+        self.audit_all(client, [event]);
+    }
+
+    /// Like [`SecurityState::audit`], for the events of one command.
+    pub(super) fn audit_all(
+        &self,
+        client: Option<&Client>,
+        events: impl IntoIterator<Item = AuditEvent>,
+    ) {
+        let Some(log) = &self.audit_log else { return };
+        let connection = self.connection_uuid(client.map_or(0, |client| client.id));
+        let time = DateTime::from_millis(self.host.now_millis());
+
+        let records = events.into_iter().enumerate().map(|(number, event)| {
+            let roles_bytes_max =
+                if number < FIRST_RECORDS { ROLES_BYTES_MAX } else { LATER_ROLES_BYTES_MAX };
+            RecordOrigin { client, connection, time }.record(event, roles_bytes_max)
+        });
+        uninterrupted(|| log.write(client, records, &connection));
     }
 
     /// Returns the version 8 UUID that identifies a connection in audit records, built from the
