@@ -14,12 +14,13 @@ use quire_log::{
     Entry, EntryKind, Fatal, FatalKind, LogIndex, LogStore, PrefetchJob, StateMachine,
 };
 use std::collections::VecDeque;
+use std::slice;
 
 /// Size limit of committed entries held in memory until they are applied.
 const BACKLOG_BYTES_MAX: usize = 32 << 20;
 
-/// Limits on a batch of entries applied together. The count is limited too, because a short entry
-/// can change a large document.
+/// Limits on a batch of entries applied together, during which the member handles no message. The
+/// bytes include the entries' computation cost, which omits some work, so the count is limited too.
 const STEP_BYTES_MAX: usize = 4 << 20;
 const STEP_ENTRIES_MAX: usize = 128;
 
@@ -133,7 +134,7 @@ impl Applier {
             let read = log.read(next.0..=last.0, STEP_BYTES_MAX);
             self.enqueue(read.map_err(|error| Fatal::retryable(error.to_string()))?);
         }
-        Ok(self.backlog.step(next, is_due))
+        Ok(self.backlog.step(next, machine, is_due))
     }
 
     /// Records that a batch of entries was applied. Returns whether the log is due for compaction.
@@ -196,7 +197,12 @@ impl Applier {
 impl Backlog {
     /// Takes the next batch of entries to apply, starting at `next`. A configuration entry is
     /// always a batch of its own.
-    fn step(&mut self, next: LogIndex, is_due: impl Fn(&Entry) -> bool) -> Vec<Entry> {
+    fn step(
+        &mut self,
+        next: LogIndex,
+        machine: &dyn StateMachine,
+        is_due: impl Fn(&Entry) -> bool,
+    ) -> Vec<Entry> {
         while self.entries.front().is_some_and(|entry| entry.index < next) {
             self.pop();
         }
@@ -209,7 +215,8 @@ impl Backlog {
             if !due || full || (alone && !step.is_empty()) {
                 break;
             }
-            bytes = bytes.saturating_add(entry.payload.len());
+            let computation_cost = machine.computation_cost(slice::from_ref(entry));
+            bytes = bytes.saturating_add(entry.payload.len()).saturating_add(computation_cost);
             step.extend(self.pop());
             if alone {
                 break;

@@ -264,6 +264,8 @@ impl Member {
                 break;
             }
 
+            // A finished prefetch or retry must not count as blocking for as long as this step takes.
+            self.meter.set_blocked_entry(self.blocked_entry());
             self.meter.begin_step(weight);
             if let Err(fatal) = watch_step(&step, cost, || self.apply_step(&step)) {
                 return match fatal.kind {

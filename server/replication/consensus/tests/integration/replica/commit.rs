@@ -94,6 +94,18 @@ fn inline_commit_leaves_expensive_entry_to_replica_thread() {
 }
 
 #[test]
+fn expensive_entries_are_applied_one_at_a_time() {
+    let bench = ReplicaFixture::new(ReplicaOptions::default());
+    let batches_before = bench.ledger.threads.lock().len();
+
+    let (_, queued) = bench.propose_while_busy(b"first", &[super::fixture::EXPENSIVE; 5]);
+    for ticket in queued {
+        block_on(ticket).unwrap();
+    }
+    assert_eq!(bench.ledger.threads.lock().len() - batches_before, 6);
+}
+
+#[test]
 fn enqueue_never_commits_inline() {
     let bench = ReplicaFixture::new(ReplicaOptions::default());
     let submitted = bench.replica.enqueue(0, Timestamp(2), b"a".to_vec()).unwrap();

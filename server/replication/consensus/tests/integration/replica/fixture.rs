@@ -7,7 +7,7 @@ use quire_consensus::{
 };
 use quire_log::{
     AppliedPosition, Completeness, Entry, EntryKind, Fatal, LogIndex, LogStore, MemorySegments,
-    SegmentLog, SnapshotExport, StateMachine, Timestamp,
+    PrefetchJob, SegmentLog, SnapshotExport, StateMachine, Timestamp,
 };
 use std::future::Future;
 use std::pin::pin;
@@ -35,6 +35,8 @@ pub struct EntryLedger {
     pub losses: AtomicU32,
     /// If set, apply calls use the CPU until it is cleared.
     pub computes: AtomicBool,
+    /// If set, each batch needs a prefetch.
+    pub is_cold: AtomicBool,
     held: Mutex<bool>,
     changed: Condvar,
     arrived: AtomicBool,
@@ -99,6 +101,10 @@ impl StateMachine for EntryLedger {
 
     fn computation_cost(&self, entries: &[Entry]) -> usize {
         entries.iter().filter(|entry| entry.payload == EXPENSIVE).count() * (100 << 20)
+    }
+
+    fn prefetch(&self, _: &[Entry]) -> Option<PrefetchJob> {
+        self.is_cold.load(Ordering::SeqCst).then(|| Box::new(|| {}) as PrefetchJob)
     }
 
     fn notify_proposals_lost(&self) {

@@ -186,19 +186,29 @@ fn hung_leader_reports_its_stall_and_is_replaced() {
 
 #[test]
 fn computing_leader_is_not_stalled() {
+    assert_eq!(stall_during_long_apply(|_| {}), None);
+}
+
+#[test]
+fn computing_leader_is_not_stalled_after_a_prefetch() {
+    let make_cold = |ledger: &EntryLedger| ledger.is_cold.store(true, Ordering::SeqCst);
+    assert_eq!(stall_during_long_apply(make_cold), None);
+}
+
+fn stall_during_long_apply(prepare: impl FnOnce(&EntryLedger)) -> Option<Stall> {
     const TIMEOUT: Duration = Duration::from_secs(3);
     let options = ReplicaOptions { stall_timeout_min: TIMEOUT, ..ReplicaOptions::default() };
     let cluster = ThreadedCluster::start_with(options);
     let (leader, ledger) = (&cluster.members[0], &*cluster.ledgers[0]);
 
+    prepare(ledger);
     ledger.computes.store(true, Ordering::SeqCst);
     drop(leader.enqueue(leader.epoch(), Timestamp(100), b"small".to_vec()).unwrap());
     ledger.wait_until_blocked();
     std::thread::sleep(2 * TIMEOUT);
     let stall = leader.stall();
     ledger.computes.store(false, Ordering::SeqCst);
-
-    assert_eq!(stall, None);
+    stall
 }
 
 #[test]
