@@ -138,6 +138,7 @@ mod tests {
             doc! { "action": "fail", "task": "ttl" },
             doc! { "delayMS": 1 },
             doc! { "blockTimeMS": 1 },
+            doc! { "cpuTimeMS": 1 },
         ]
         .map(|data| DocBuf::from(&data));
         for registered in REGISTRY {
