@@ -102,6 +102,8 @@ struct Computation {
     is_exempt: bool,
     /// The thread's CPU time at which the computation loses its priority. Set when it first has priority.
     priority_end: Option<Duration>,
+    /// The thread's CPU time at which a computation that gets no thread is refused.
+    grace_end: Option<Duration>,
 }
 
 thread_local! {
@@ -116,6 +118,7 @@ thread_local! {
                 thread_slot: None,
                 is_exempt: false,
                 priority_end: None,
+                grace_end: None,
             })
         };
 }
@@ -202,6 +205,13 @@ impl ComputeThreads {
 /// Returns the queue in which this thread's computation waits for a CPU.
 fn current_queue() -> Tenant {
     COMPUTATION.with_borrow(|own| own.queue).unwrap_or_else(Tenant::current)
+}
+
+/// Returns whether a computation that gets no thread may continue on its worker. Ticks also pass while the
+/// kernel has preempted a short request, so only another tick of CPU time shows that it is long.
+fn is_within_grace() -> bool {
+    let now = thread_cpu_time();
+    now < COMPUTATION.with_borrow_mut(|own| *own.grace_end.get_or_insert(now + TICK))
 }
 
 /// Returns whether this thread's computation should finish before the others of its tenant continue to grow.
@@ -293,7 +303,7 @@ impl ComputePool for ComputeThreads {
             return Ok(true);
         }
         if !self.holds_thread() {
-            return Ok(false);
+            return Ok(!expects_long_step() && is_within_grace());
         }
         leave_runtime();
         self.wait_for_permit(self.cpu_permits.acquire(current_queue()), check)?;
@@ -302,9 +312,10 @@ impl ComputePool for ComputeThreads {
 
     fn blocked(&self) {
         drop(COMPUTATION.with_borrow_mut(|own| own.cpu_permit.take()));
-        // If the limit on blocked threads is reached, do nothing: the request fails at its next
-        // interruption check.
+        // If the limit on blocked threads is reached, the request fails at its next interruption
+        // check. It uses no CPU time, so its grace would never end.
         if !self.holds_thread() {
+            COMPUTATION.with_borrow_mut(|own| own.grace_end = Some(Duration::ZERO));
             return;
         }
         leave_runtime();
@@ -494,12 +505,12 @@ impl TickerState {
 #[cfg(test)]
 mod tests {
     use super::{
-        ComputeThreads, HELD_MAX, OVERCOMMITTED_THREADS, PRIORITY_CPU_TIME, TICKS_SERVING,
+        ComputeThreads, HELD_MAX, OVERCOMMITTED_THREADS, PRIORITY_CPU_TIME, TICK, TICKS_SERVING,
         has_priority, has_worker, leave_runtime, run_blocking,
     };
     use quire_allocator::ExternalMemory;
     use quire_errors::Result;
-    use quire_execution::thread_cpu_time;
+    use quire_execution::{spin, thread_cpu_time};
     use quire_memory::{
         FairSemaphore, MemoryAccount, MemoryBudget, MemoryConsumer, PermitDuration, Tenant,
     };
@@ -598,6 +609,32 @@ mod tests {
         assert!(is_overcommitted("heavy", 3));
         assert!(!is_overcommitted("other", OVERCOMMITTED_THREADS - 1));
         assert!(is_overcommitted("other", OVERCOMMITTED_THREADS));
+    }
+
+    #[test]
+    fn preempted_request_is_not_refused_for_lack_of_threads() {
+        let threads = ComputeThreads::start().unwrap();
+        let slots = std::iter::from_fn(|| threads.thread_slots.try_acquire(Tenant::current()));
+        let _held = Vec::from_iter(slots);
+
+        let start_and_pause = || {
+            threads.on_end();
+            threads.on_start();
+            while !threads.needs_permit() {
+                threads.ticker.keep_running();
+                std::thread::sleep(TICK);
+            }
+        };
+        let may_continue = || threads.on_tick(&|| Ok(())).unwrap();
+
+        start_and_pause();
+        assert!(may_continue());
+        spin(TICK);
+        assert!(!may_continue(), "a long computation");
+
+        start_and_pause();
+        threads.blocked();
+        assert!(!may_continue(), "a blocked computation");
     }
 
     #[test]
