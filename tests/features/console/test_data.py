@@ -145,6 +145,10 @@ def test_16_mb_document(console: Console, server: Server) -> None:
     document = {"_id": 1, "numbers": list(range(50_000)), "text": "word " * 3_200_000, "last": True}
     open_editor(console, server, document)
     assert len(console.card("Results").inner_text()) < 5000
+    editor = console.page.get_by_label("Document", exact=True)
+    editor.press("Control+End")
+    expect(editor).to_contain_text("last: true")
+    assert len(editor.text_content()) < 100_000, "the browser lays out far more than the visible text"
     append_field(console)
     assert stored(server) == bson.encode(document | {"added": 1})
 

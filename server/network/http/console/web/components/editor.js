@@ -5,7 +5,9 @@ import {
 } from "/libraries.mjs";
 
 const language = StreamLanguage.define(jsonMode);
-const HIGHLIGHTED_LENGTH_MAX = 200_000;
+// A longer text is neither highlighted nor wrapped. To wrap a line of several megabytes, the browser lays out
+// over a million characters at each keystroke; without wrapping, it lays out only the visible part.
+const STYLED_LENGTH_MAX = 200_000;
 
 /** Edits `text.current`. Ctrl-Enter submits the enclosing form. */
 export function Editor({ label, text, hint = "" }) {
@@ -19,14 +21,13 @@ export function Editor({ label, text, hint = "" }) {
       keymap.of([{ key: "Mod-Enter", run: submit }, ...defaultKeymap, ...historyKeymap]),
       history(),
       placeholder(hint),
-      EditorView.lineWrapping,
       EditorView.contentAttributes.of({ "aria-label": label }),
       EditorView.updateListener.of(({ docChanged, state }) => {
         if (docChanged) text.current = state.doc.toString();
       }),
     ];
-    if (text.current.length <= HIGHLIGHTED_LENGTH_MAX) {
-      extensions.push(language, bracketMatching(), syntaxHighlighting(classHighlighter));
+    if (text.current.length <= STYLED_LENGTH_MAX) {
+      extensions.push(EditorView.lineWrapping, language, bracketMatching(), syntaxHighlighting(classHighlighter));
     }
     const view = new EditorView({ doc: text.current, extensions, parent: parent.current });
     return () => view.destroy();
