@@ -19,7 +19,8 @@ pub(crate) fn create(
     stores: &Stores,
 ) -> BackupTasks {
     let replica = stores.group.replica().clone();
-    let scratch = stores.directory.as_ref().map(|data| data.path().join(spill_files::DIRECTORY));
+    let scratch =
+        stores.directory.as_ref().map(|data| data.path().join(spill_files::QUERY_DIRECTORY));
     let source = BackupSource {
         node: replica.view().node,
         process: random::bits().max(1),

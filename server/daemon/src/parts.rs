@@ -9,11 +9,11 @@ use quire_compat::emulated_version::EmulatedVersion;
 use quire_compat::parameters::Parameters;
 use quire_compat::server_info::ServerInfo;
 use quire_config::exit::{ABRUPT, BAD_OPTIONS, UNCAUGHT};
-use quire_config::{AccessMode, ClusterAuth, ProfileMode, Settings, Tree};
-use quire_data_directory::spill_files::SpillDirectory;
+use quire_config::{AccessMode, AuditDestination, ClusterAuth, ProfileMode, Settings, Tree};
+use quire_data_directory::spill_files::{AUDIT_DIRECTORY, QUERY_DIRECTORY, SpillDirectory};
 use quire_data_directory::stores::Stores;
 use quire_javascript::JavaScript;
-use quire_logging::Logging;
+use quire_logging::{Logging, audit_file};
 use quire_memory::MemoryBudget;
 use quire_peers::key_file::KeyFile;
 use quire_peers::member_client::{MemberCredential, MemberLogin};
@@ -22,9 +22,11 @@ use quire_process::exit::FatalError;
 use quire_process::shutdown::Shutdown;
 use quire_process::{machine, memory_limit};
 use quire_query::scripts::ScriptEngine;
+use quire_query::spill::SpillStore;
 use quire_query::{DiskUse, Workspace};
 use quire_replset::ReplicaSet;
 use quire_security::access_control::AccessControl;
+use quire_security::audit::AuditLog;
 use quire_security::secrets::Keyring;
 use quire_server_state::ServerParts;
 use quire_telemetry::profiling::{Profiling, ProfilingLevel};
@@ -195,21 +197,40 @@ pub(crate) fn workspace(
     stores: &Stores,
     memory: Arc<MemoryBudget>,
 ) -> Result<Workspace, FatalError> {
-    let disk = match &stores.directory {
-        None => DiskUse::NoDisk,
-        Some(directory) => {
-            let path = directory.path();
-            let files = SpillDirectory::open(path, settings.spill_bytes).map_err(|error| {
-                let path = path.display();
-                FatalError::new(
-                    UNCAUGHT,
-                    format!("cannot create the directory for temporary files in {path}: {error}"),
-                )
-            })?;
-            DiskUse::Allowed(Arc::new(files))
-        }
-    };
-    Ok(Workspace { memory, disk })
+    let files = spill_store(settings, stores, QUERY_DIRECTORY)?;
+    Ok(Workspace { memory, disk: files.map_or(DiskUse::NoDisk, DiskUse::Allowed) })
+}
+
+/// Starts the queue of the audit log, if its destination is the console.
+pub(crate) fn start_audit_queue(
+    log: &mut AuditLog,
+    settings: &Settings,
+    stores: &Stores,
+    logging: &Logging,
+) -> Result<(), FatalError> {
+    let destination = settings.audit.as_ref().map(|audit| &audit.destination);
+    if !matches!(destination, Some(AuditDestination::Console)) {
+        return Ok(());
+    }
+
+    let queue = log.start_queue(spill_store(settings, stores, AUDIT_DIRECTORY)?);
+    audit_file::start_console(queue, logging)
+        .map_err(|error| FatalError::new(ABRUPT, format!("cannot start threads: {error}")))
+}
+
+/// Opens a subdirectory for spill files, unless the server has no data directory.
+fn spill_store(
+    settings: &Settings,
+    stores: &Stores,
+    subdirectory: &str,
+) -> Result<Option<Arc<dyn SpillStore>>, FatalError> {
+    let Some(directory) = &stores.directory else { return Ok(None) };
+    let path = directory.path().join(subdirectory);
+    let files = SpillDirectory::open(&path, settings.spill_bytes).map_err(|error| {
+        let path = path.display();
+        FatalError::new(UNCAUGHT, format!("cannot create {path} for temporary files: {error}"))
+    })?;
+    Ok(Some(Arc::new(files)))
 }
 
 pub(crate) fn memory(settings: &Settings) -> Arc<MemoryBudget> {

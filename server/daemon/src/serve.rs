@@ -130,7 +130,7 @@ async fn run(
     let parameters = parts::parameters(&settings, emulated_version)?;
     umask.change(parameters.umask());
     let keys = parts::key_file(&settings)?;
-    let audit_log = audit_file::open(&settings, &logging)?;
+    let mut audit_log = audit_file::open(&settings)?;
     let repository =
         settings.backup.as_ref().map(|backup| backup_repository::open(&backup.location, true));
     let backup = settings.backup.as_ref().zip(repository.transpose()?);
@@ -169,6 +169,9 @@ async fn run(
         }
     };
     let workspace = parts::workspace(&settings, &stores, memory)?;
+    if let Some(log) = &mut audit_log {
+        parts::start_audit_queue(log, &settings, &stores, &logging)?;
+    }
     let parts =
         parts::server_parts(&settings, parameters, &stores, host, server_info, set, workspace)?;
     let access = parts::access(&settings, keys.as_ref());

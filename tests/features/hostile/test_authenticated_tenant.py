@@ -19,6 +19,7 @@ from bson import Binary, Code
 from bson.raw_bson import RawBSONDocument
 from observers import LIMIT, TOLERATED_MIB, Bystander, memory_mib
 from operands import Document
+from pymongo import IndexModel, MongoClient
 from pymongo.database import Database
 from pymongo.errors import OperationFailure, PyMongoError
 from test_admission import SUM, restrict_cpus, send_to_all
@@ -31,6 +32,7 @@ from harness.server import Server
 from harness.waiting import eventually
 
 MERGE = {"aggregate": "items", "pipeline": [{"$merge": "copies"}], "cursor": {}}
+INDEX_NAMES = [f"field{number}" for number in range(63)]
 
 
 class Tenant:
@@ -568,6 +570,78 @@ def test_requests_that_wait_for_the_audit_console_hold_no_thread() -> None:
 
         assert not any(read_reply(connection.makefile("rb"))["ok"] for connection in unauthenticated)
         eventually(lambda: sum('"atype":"authCheck"' in line for line in lines) == len(unauthenticated), "all events to arrive")
+
+
+@contextmanager
+def blocked_commands(server: Server, root: MongoClient, command: Document, count: int) -> Iterator[list[Connection]]:
+    """Sends a command that waits for a transaction on many connections. Their user has a role that takes 180 KB in each audit event."""
+    root.hostile.command("createUser", USER, pwd=PASSWORD, roles=["dbOwner"])
+    root.hostile.items.create_indexes([IndexModel(name, name=name) for name in INDEX_NAMES])
+    assert spare_connections(root) >= count
+    with ExitStack() as held, root.start_session() as session:
+        connections = [held.enter_context(closing(Connection(server))) for _ in range(count)]
+        role = "\x01" * 30_000
+        root.hostile.command("createRole", role, roles=[], privileges=[])
+        root.hostile.command("grantRolesToUser", USER, roles=[role])
+
+        session.start_transaction()
+        root.hostile.items.insert_one({}, session=session)
+        for connection in connections:
+            connection.send(command)
+        waiting = [{"$currentOp": {"allUsers": True}}, {"$match": {f"command.{next(iter(command))}": "items"}}, {"$project": {"opid": 1}}]
+        eventually(lambda: len(list(root.admin.aggregate(waiting))) == count, "the commands to wait")
+        yield connections
+
+
+class CountedEvents(PausedLines):
+    """Counts the events of `collMod` instead of keeping them."""
+
+    events = 0
+
+    def append(self, line: str) -> None:
+        self.resumed.wait()
+        if line.startswith('{"atype":"collMod"'):
+            self.events += 1
+        else:
+            super().append(line)
+
+
+@pytest.mark.tier2
+def test_audit_events_of_running_commands_spill_while_the_console_waits() -> None:
+    count = 3500
+    with Server(*LIMIT, "--auth", "--auditDestination", "console") as server, ExitStack() as held:
+        root = Tenant(server, held).root
+        with blocked_commands(server, root, {"collMod": "items", "validator": {"a": 1}}, count) as connections:
+            lines = server.lines = CountedEvents()
+            try:
+                for connection in connections:
+                    connection.close()
+                eventually(lambda: is_idle(server), "the commands to end")
+            finally:
+                lines.resumed.set()
+
+        eventually(lambda: lines.events == count, "all events to arrive")
+        assert memory_mib(server) <= TOLERATED_MIB
+
+
+@pytest.mark.tier2
+def test_audit_events_of_closed_connections_delay_no_other_database() -> None:
+    """The connections beyond half of `--maxConns` may not linger."""
+    audit = ["--auditDestination", "file", "--auditFormat", "JSON", "--auditPath", os.devnull]
+    with Server(*LIMIT, "--auth", "--maxConns", "700", *audit) as server, ExitStack() as held:
+        root = Tenant(server, held).root
+        root.bystander.items.insert_one({})
+        with blocked_commands(server, root, {"dropIndexes": "items", "index": INDEX_NAMES}, 600) as connections:
+            restrict_cpus(server, 1)
+            for connection in connections:
+                connection.close()
+
+            remaining = len(connections)
+            while remaining > 10:
+                before = server.cpu_seconds()
+                remaining = root.bystander.command("serverStatus")["connections"]["current"]
+                assert root.bystander.items.find_one()
+                assert server.cpu_seconds() - before < 1
 
 
 def test_audit_events_list_a_bounded_part_of_the_roles(tenant: Tenant, tmp_path: Path) -> None:

@@ -10,7 +10,7 @@ use quire_memory::{FairQuota, MemoryAccount, QuotaClaim, Tenant};
 use quire_privileges::{LoginState, PresentedCertificate, RoleName};
 use std::fmt;
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -33,7 +33,7 @@ pub struct AuditProgress {
     /// The tenant for which the current request was admitted. A login changes [`Client::last_tenant`], but not this.
     pub tenant: Tenant,
     /// Identifies the latest records of the current request, if it has any.
-    pub last_push: Option<u64>,
+    pub last_batch: Option<u64>,
 }
 
 #[derive(Debug)]
@@ -73,6 +73,7 @@ pub struct Client {
     internal: AtomicBool,
     member_link: AtomicBool,
     overdrawn_since: Mutex<Option<Instant>>,
+    running_operations: AtomicU32,
     cancelled_operation: AtomicBool,
     /// Whether the client has performed a write on this member.
     wrote: AtomicBool,
@@ -95,7 +96,7 @@ impl Client {
             memory: MemoryAccount::default(),
             audit_progress: Mutex::new(AuditProgress {
                 tenant: Tenant::ANONYMOUS,
-                last_push: None,
+                last_batch: None,
             }),
             metadata: OnceLock::new(),
             streamed: Mutex::new(None),
@@ -109,6 +110,7 @@ impl Client {
             internal: AtomicBool::new(false),
             member_link: AtomicBool::new(false),
             overdrawn_since: Mutex::default(),
+            running_operations: AtomicU32::new(0),
             cancelled_operation: AtomicBool::new(false),
             wrote: AtomicBool::new(false),
             outcome: Mutex::default(),
@@ -306,6 +308,18 @@ impl Client {
 
     pub fn note_cancelled_operation(&self, is_cancelled: bool) {
         self.cancelled_operation.store(is_cancelled, Ordering::Relaxed);
+    }
+
+    pub(crate) fn note_operation_started(&self) {
+        self.running_operations.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub(crate) fn note_operation_ended(&self) {
+        self.running_operations.fetch_sub(1, Ordering::Relaxed);
+    }
+
+    pub fn has_running_operation(&self) -> bool {
+        self.running_operations.load(Ordering::Relaxed) > 0
     }
 
     /// Returns whether the client's operation was cancelled by the memory limit, and has yet to free its memory.

@@ -442,6 +442,7 @@ impl Operations {
         operation.id = self.next.fetch_add(1, Ordering::Relaxed) & i32::MAX;
         let operation = Arc::new_cyclic(|this| Operation { this: this.clone(), ..operation });
         self.running.lock().insert(operation.id, operation.clone());
+        operation.client.note_operation_started();
         if operation.client.is_closed() {
             operation.on_disconnect();
         }
@@ -536,6 +537,7 @@ pub struct Running {
 impl Drop for Running {
     fn drop(&mut self) {
         self.operations.running.lock().remove(&self.operation.id);
+        self.operation.client.note_operation_ended();
         self.operation.release_memory();
         self.operations.retained.record(&self.operation);
         self.operations.notify_waiters();

@@ -24,6 +24,7 @@ use quire_security::access_control::{may_log_connection, pre_auth_limits};
 use quire_server_state::Server;
 use quire_tasks::cpu_stalls::{self, Activity};
 use quire_tasks::run_essential;
+use quire_threads::worker_admission::WORKERS;
 use quire_transport::socket::{SharedSocket, Socket, SocketHalf};
 use quire_transport::tls::{
     AcceptedStream, FirstBytes, HandshakeLane, HandshakePeer, MaybeTlsStream, TlsContext,
@@ -543,11 +544,9 @@ impl Acceptor {
 
     async fn serve<S: Socket>(&self, new: NewConnection<S>, client: Arc<Client>) {
         let mut listed = self.connections.register(&client);
-        let ended = tokio::select! {
-            biased;
-            ended = self.admit(new, &client) => ended,
-            () = listed.ended() => CloseReason::HungUp,
-        };
+        let connection = pin!(Some(self.admit(new, &client)));
+        let ended = WORKERS.run_until_closed(&client, connection, listed.ended()).await;
+        let ended = ended.unwrap_or(CloseReason::HungUp);
         drop(listed);
         client.stop_lingering();
 

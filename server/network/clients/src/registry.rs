@@ -1,7 +1,7 @@
 //! The registry of open connections, which lets the server close them.
 //!
 //! A connection's task is cancelled at its next await point, as if the client had disconnected, and
-//! its current work is dropped.
+//! its current work is dropped. The operation of a congested tenant first waits for a turn.
 
 use parking_lot::Mutex;
 use quire_request::client::Client;

@@ -1,5 +1,5 @@
-//! Spill files: temporary files for queries that exceed their memory, in a subdirectory of the data
-//! directory.
+//! Spill files: temporary files for queries that exceed their memory and for audit events that wait for
+//! the console, in a subdirectory of the data directory.
 //!
 //! A file is removed when its owner drops it, and files left by a crash are removed at startup.
 //! Files are not kept open, because idle cursors may own thousands. Spilling stops before the disk
@@ -16,7 +16,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-pub const DIRECTORY: &str = "_tmp";
+pub const QUERY_DIRECTORY: &str = "_tmp";
+
+/// Audit events have their own quota, so that queries cannot cause their loss. Open it after its parent.
+pub const AUDIT_DIRECTORY: &str = "_tmp/audit";
 
 /// By default, spill files may use at most `1 / QUOTA_DIVISOR` of the disk.
 const QUOTA_DIVISOR: u64 = 4;
@@ -32,14 +35,13 @@ pub struct SpillDirectory {
 }
 
 impl SpillDirectory {
-    /// Creates an empty spill directory inside the data directory, removing any previous contents.
-    pub fn open(data: &Path, bytes_max: Option<u64>) -> io::Result<SpillDirectory> {
-        let path = data.join(DIRECTORY);
-        match fs::remove_dir_all(&path) {
+    /// Creates an empty spill directory, removing any previous contents.
+    pub fn open(path: &Path, bytes_max: Option<u64>) -> io::Result<SpillDirectory> {
+        match fs::remove_dir_all(path) {
             Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
-            Ok(()) | Err(_) => DirBuilder::new().mode(0o700).create(&path)?,
+            Ok(()) | Err(_) => DirBuilder::new().mode(0o700).create(path)?,
         }
-        let default = || machine::disk(&path).map_or(u64::MAX, |disk| disk.total / QUOTA_DIVISOR);
+        let default = || machine::disk(path).map_or(u64::MAX, |disk| disk.total / QUOTA_DIVISOR);
         let bytes_max = bytes_max.unwrap_or_else(default);
 
         // All tenants together can hold four thirds of a quota.
@@ -140,7 +142,7 @@ fn failure(error: io::Error) -> CommandError {
 
 #[cfg(test)]
 mod tests {
-    use super::{DIRECTORY, SpillDirectory};
+    use super::SpillDirectory;
     use quire_memory::Tenant;
     use quire_query::spill::SpillStore;
     use std::fs;
@@ -161,7 +163,7 @@ mod tests {
     #[test]
     fn files_are_removed_on_drop_and_restart() {
         let data = tempfile::tempdir().unwrap();
-        let names = || fs::read_dir(data.path().join(DIRECTORY)).unwrap().count();
+        let names = || fs::read_dir(data.path()).unwrap().count();
         let directory = SpillDirectory::open(data.path(), None).unwrap();
         let mut file = directory.create().unwrap();
         file.append(b"01234").unwrap();

@@ -6,7 +6,7 @@
 
 use crate::{FileOptions, LogFile, Logging, Rotation};
 use parking_lot::Mutex;
-use quire_config::exit::{ABRUPT, BAD_OPTIONS};
+use quire_config::exit::BAD_OPTIONS;
 use quire_config::{AuditDestination, LogDestination, LogRotation, Settings};
 use quire_process::exit::FatalError;
 use quire_security::audit::{AuditFormat, AuditLog, AuditQueue, AuditSink};
@@ -16,8 +16,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
-/// Opens the configured audit log, if any. [`Logging::flush`] then waits for its records too.
-pub fn open(settings: &Settings, logging: &Logging) -> Result<Option<AuditLog>, FatalError> {
+/// Opens the configured audit log, if any. The console also needs [`start_console`].
+pub fn open(settings: &Settings) -> Result<Option<AuditLog>, FatalError> {
     let Some(wanted) = &settings.audit else { return Ok(None) };
     let bad_option = |what: String| FatalError::new(BAD_OPTIONS, what);
     let (output, format) = match &wanted.destination {
@@ -36,20 +36,15 @@ pub fn open(settings: &Settings, logging: &Logging) -> Result<Option<AuditLog>, 
         }
     };
     let sink = Arc::new(AuditFile { output, is_failing: AtomicBool::new(false) });
-    let mut log = AuditLog::new(sink, format, wanted.filter.as_deref()).map_err(|error| {
+    let log = AuditLog::new(sink, format, wanted.filter.as_deref()).map_err(|error| {
         bad_option(format!("Bad value for auditLog.filter: {}", error.message()))
     })?;
-
-    if matches!(wanted.destination, AuditDestination::Console) {
-        let queue = logging.audit_queue.get_or_init(|| log.start_queue());
-        start_writer(queue.clone())
-            .map_err(|error| FatalError::new(ABRUPT, format!("cannot start threads: {error}")))?;
-    }
     Ok(Some(log))
 }
 
-/// Starts the writer thread, which runs until the process exits.
-fn start_writer(queue: Arc<AuditQueue>) -> io::Result<()> {
+/// Starts the writer thread, which runs until the process exits. [`Logging::flush`] then waits for the queue too.
+pub fn start_console(queue: Arc<AuditQueue>, logging: &Logging) -> io::Result<()> {
+    let queue = logging.audit_queue.get_or_init(|| queue).clone();
     thread::Builder::new().name("audit".to_owned()).spawn(move || {
         run_essential_blocking(|| {
             loop {

@@ -14,6 +14,9 @@
 //! A step is charged before its worker starts the next one: when it ends, or when it hands the worker to another
 //! thread. Otherwise a burst of long computations would all start before the first of them was charged.
 //!
+//! Cancelling an operation is work too: its destructors free its memory and write its audit events. A task with a running
+//! operation is therefore dropped only in a step, whether its client has left or the server closes the connection.
+//!
 //! Waiting for one step is too long if code that lacks a checkpoint makes it last most of a second, because a write
 //! is woken several times. Such a step marks its tenant as *blocking*, and blocking tenants leave one worker free.
 //!
@@ -87,7 +90,7 @@ struct ClockReading {
     cpu: Duration,
 }
 
-/// The client left while its connection waited for a turn; see [`Client::try_continue`].
+/// The client left while its connection waited for a turn between operations; see [`Client::try_continue`].
 #[derive(Debug)]
 pub struct Abandoned;
 
@@ -195,7 +198,7 @@ fn all_but_one(workers: usize) -> usize {
     workers.saturating_sub(1).max(1)
 }
 
-/// Waits for a permit, unless the client leaves.
+/// Waits for a permit, unless the client leaves and has no operation to cancel.
 async fn wait_in(queue: &FairSemaphore, client: &Client) -> Result<FairPermit, Abandoned> {
     let mut queued = queue.acquire_for(client.last_tenant(), queue_of(client));
     let mut is_expedited = false;
@@ -210,7 +213,7 @@ async fn wait_in(queue: &FairSemaphore, client: &Client) -> Result<FairPermit, A
     let permit = loop {
         match timeout(HANG_UP_POLL, &mut granted).await {
             Ok(permit) => break permit,
-            Err(_) if client.try_continue() => {}
+            Err(_) if client.try_continue() || client.has_running_operation() => {}
             Err(_) => return Err(Abandoned),
         }
     };
@@ -300,6 +303,34 @@ impl WorkerAdmission {
             outcome.map(Ok)
         })
         .await
+    }
+
+    /// Polls `connection` until it ends, or drops it after `closing` has completed. Returns `None` in that case.
+    pub async fn run_until_closed<F: Future>(
+        &self,
+        client: &Client,
+        mut connection: Pin<&mut Option<F>>,
+        closing: impl Future<Output = ()>,
+    ) -> Option<F::Output> {
+        let admitted = async {
+            closing.await;
+            if client.has_running_operation() && self.is_congested(client.last_tenant()) {
+                // Boxed, so that it does not enlarge the task of every connection.
+                return Box::pin(self.wait_for_turn(client)).await.ok().flatten();
+            }
+            None
+        };
+
+        // The connection continues meanwhile, because it could otherwise keep a turn that it has been granted.
+        let blocking_permit = tokio::select! {
+            biased;
+            output = connection.as_mut().as_pin_mut()? => return Some(output),
+            permit = admitted => permit,
+        };
+
+        let _blocking_turn = blocking_permit.map(BlockingTurn::begin);
+        self.measure(client, Admission::Turn(client.last_tenant()), || connection.set(None));
+        None
     }
 
     /// Makes `tenant` the client's tenant, and waits until a task in [`WorkerAdmission::run`] may do more work for it.
@@ -425,21 +456,28 @@ impl WorkerAdmission {
 mod tests {
     use super::Admission::{self, SharedQueue, Uncongested};
     use super::{
-        BLOCKING_STEP, BUSY_DEBT, DEBT_MAX, EXPENSIVE_ANONYMOUS_STEP, LEAD_MAX, LONG_STEP, WORKERS,
-        WorkerAdmission, exclude_from_step, hand_off_worker, note_cpu_permit, queue_of,
+        Abandoned, BLOCKING_STEP, BUSY_DEBT, DEBT_MAX, EXPENSIVE_ANONYMOUS_STEP, LEAD_MAX,
+        LONG_STEP, WORKERS, WorkerAdmission, exclude_from_step, hand_off_worker, note_cpu_permit,
+        queue_of,
     };
+    use quire_bson::DocBuf;
     use quire_execution::thread_cpu_time;
     use quire_execution::wait::in_shared_queue;
-    use quire_memory::Tenant;
-    use quire_request::client::Client;
+    use quire_memory::{FairQuota, Tenant};
+    use quire_request::client::{Client, HANG_UP_POLL, RemoteEnd};
+    use quire_request::command::{Audit, Authorization, CommandProperties, DataUse};
+    use quire_request::compute_pool::InlineComputePool;
+    use quire_request::operations::{Operation, Operations, Running};
     use std::collections::HashSet;
+    use std::future::{pending, poll_fn};
     use std::panic::{catch_unwind, resume_unwind};
     use std::pin::pin;
     use std::sync::Arc;
     use std::sync::atomic::{AtomicUsize, Ordering};
-    use std::task::{Context, Waker};
+    use std::task::{Context, Poll, Waker};
     use std::time::Duration;
     use tokio::task::yield_now;
+    use tokio::time::timeout;
 
     /// The tenant of a new client.
     const HOSTILE: Tenant = Tenant::ANONYMOUS;
@@ -511,6 +549,63 @@ mod tests {
         assert!(!finishes(), "the operation must still wait for a turn");
         admission.set_spare_turns(1);
         assert!(finishes());
+    }
+
+    #[derive(Debug)]
+    struct ClosedSocket;
+
+    impl RemoteEnd for ClosedSocket {
+        fn has_hung_up(&self) -> bool {
+            true
+        }
+    }
+
+    /// Returns a client that has left and may not linger, and its operation if `is_running`.
+    fn departed_client(is_running: bool) -> (Arc<Client>, Option<Running>) {
+        static ANY: CommandProperties =
+            CommandProperties::new("any", "", Authorization::Anyone, Audit::None, DataUse::None);
+
+        let mut client = Client::new(1, None);
+        client.lingering_quota = Some(FairQuota::new(0));
+        client.watch_remote_end(Arc::new(ClosedSocket));
+        let client = Arc::new(client);
+
+        let operation =
+            Operation::new(Arc::new(InlineComputePool), client.clone(), &ANY, DocBuf::new());
+        (client, is_running.then(|| Arc::new(Operations::default()).begin(operation)))
+    }
+
+    #[tokio::test]
+    async fn running_operation_is_cancelled_only_in_a_turn() {
+        for (is_running, is_closed_by_server) in
+            [(false, false), (false, true), (true, false), (true, true)]
+        {
+            let admission = WorkerAdmission::new(0);
+            admission.set_memory_critical(true);
+            let (client, running) = departed_client(is_running);
+
+            let task = pin!(async {
+                let _running = running;
+                if is_closed_by_server {
+                    pending::<()>().await;
+                }
+            });
+            let connection = pin!(Some(admission.run(&client, task)));
+            let closing =
+                poll_fn(|_| if is_closed_by_server { Poll::Ready(()) } else { Poll::Pending });
+            let mut served = pin!(admission.run_until_closed(&client, connection, closing));
+
+            if is_running {
+                assert!(timeout(2 * HANG_UP_POLL, &mut served).await.is_err());
+                admission.set_spare_turns(1);
+            }
+            let outcome = served.await;
+            assert_eq!(outcome.is_none(), is_closed_by_server);
+            assert_eq!(
+                matches!(outcome, Some(Err(Abandoned))),
+                !is_running && !is_closed_by_server
+            );
+        }
     }
 
     #[test]

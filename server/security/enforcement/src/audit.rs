@@ -4,6 +4,7 @@
 //! the reply, so every acknowledged change is in the log. A client can interrupt its own operation, so
 //! records are built and filtered outside that operation's limits.
 
+mod batch;
 mod commands;
 mod database_replacement;
 mod direct_auth_mutation;
@@ -22,6 +23,7 @@ use quire_compat::json;
 use quire_errors::{CommandError, Result};
 use quire_memory::Tenant;
 use quire_query::interruption::supervised;
+use quire_query::spill::SpillStore;
 use quire_request::client::Client;
 use quire_telemetry::profiling::ProfileFilter;
 use std::sync::Arc;
@@ -78,8 +80,8 @@ impl AuditLog {
     }
 
     /// Sends all records through a queue, for a sink that can block. The caller must run its writer.
-    pub fn start_queue(&mut self) -> Arc<AuditQueue> {
-        self.queue.insert(Arc::new(AuditQueue::new(self.sink.clone()))).clone()
+    pub fn start_queue(&mut self, spill: Option<Arc<dyn SpillStore>>) -> Arc<AuditQueue> {
+        self.queue.insert(Arc::new(AuditQueue::new(self.sink.clone(), spill))).clone()
     }
 
     pub fn rotate(&self) -> Result<(), String> {

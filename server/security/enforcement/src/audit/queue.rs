@@ -1,28 +1,36 @@
 //! The queue between requests and an audit destination that can block for long, such as a pipe.
 //!
 //! One thread writes the records, so that a waiting request holds no thread. Tenants take turns, and
-//! each tenant's records keep their order. No record is dropped. Two waits bound the queue instead:
+//! each tenant's records keep their order. Two waits slow the clients down to the destination's speed:
 //!
 //! - A request starts only while its tenant has less than [`TENANT_BYTES_MAX`] in the queue. That
 //!   includes the records of clients that have disconnected.
 //! - A reply is sent only after its client's records have been written.
+//!
+//! The requests that have already started can add any amount, so the records beyond [`MEMORY_BYTES_MAX`] go to spill files.
 
-use super::AuditSink;
+use super::{AuditSink, batch};
 use parking_lot::Mutex;
+use quire_errors::{CommandError, Result};
 use quire_execution::wait::Signal;
 use quire_memory::Tenant;
+use quire_query::spill::{SpillFile, SpillStore};
 use quire_request::client::Client;
 use quire_tasks::block_until;
 use std::collections::{BTreeMap, VecDeque};
-use std::mem;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 const TENANT_BYTES_MAX: usize = 256 << 10;
-const RECORDS_PER_TURN: usize = 256;
+const MEMORY_BYTES_MAX: usize = 4 << 20;
+const TURN_BYTES: usize = 64 << 10;
 
 pub struct AuditQueue {
     sink: Arc<dyn AuditSink>,
+    /// `None` on a server that keeps everything in memory.
+    spill: Option<Arc<dyn SpillStore>>,
+    is_spill_failing: AtomicBool,
     state: Mutex<State>,
     filled: Signal,
     drained: Signal,
@@ -32,67 +40,63 @@ pub struct AuditQueue {
 struct State {
     /// Contains only the tenants that have unwritten records.
     backlogs: BTreeMap<Tenant, Backlog>,
-    /// The number of the latest [`AuditQueue::push`], counted from one.
-    last_push: u64,
+    /// The number of the latest batch, counted from one.
+    last_batch: u64,
+    /// The size of the batches that have not been spilled.
+    memory_bytes: usize,
 }
 
 #[derive(Default)]
 struct Backlog {
-    /// A record stays here until it has been written.
-    records: VecDeque<QueuedRecord>,
+    /// A batch stays here until it has been written.
+    batches: VecDeque<Arc<QueuedBatch>>,
     bytes: usize,
-    /// The record that precedes `records`.
-    last_written: Vec<u8>,
 }
 
 impl Backlog {
-    fn has_written(&self, push: u64) -> bool {
-        self.records.front().is_none_or(|oldest| oldest.push > push)
+    fn has_written(&self, batch: u64) -> bool {
+        self.batches.front().is_none_or(|oldest| oldest.number > batch)
     }
 }
 
-#[derive(Clone)]
-struct QueuedRecord {
-    push: u64,
-    content: FrontCoded,
+struct QueuedBatch {
+    number: u64,
+    bytes: usize,
+    content: BatchContent,
 }
 
-/// A record without the prefix that it shares with the preceding one. A command can have 100,000 records,
-/// and each repeats the names of the user and the roles.
-#[derive(Clone)]
-struct FrontCoded {
-    shared_bytes: usize,
-    suffix: Arc<[u8]>,
+enum BatchContent {
+    InMemory(Vec<u8>),
+    Spilled(Mutex<Box<dyn SpillFile>>),
 }
 
-impl FrontCoded {
-    fn encode_all(records: impl Iterator<Item = Vec<u8>>) -> Vec<FrontCoded> {
-        let mut encoded = Vec::new();
-        let mut previous = Vec::new();
-        for record in records {
-            let shared_bytes = previous.iter().zip(&record).take_while(|(a, b)| a == b).count();
-            let (_, suffix) = record.split_at(shared_bytes);
-            encoded.push(FrontCoded { shared_bytes, suffix: suffix.into() });
-            previous = record;
-        }
-        encoded
-    }
-
-    /// Replaces the preceding record with this one.
-    fn decode_over(&self, previous: &mut Vec<u8>) {
-        previous.truncate(self.shared_bytes);
-        previous.extend_from_slice(&self.suffix);
-    }
-
+impl QueuedBatch {
     fn memory_bytes(&self) -> usize {
-        size_of::<QueuedRecord>() + self.suffix.len()
+        match self.content {
+            BatchContent::InMemory(_) => self.bytes,
+            BatchContent::Spilled(_) => 0,
+        }
+    }
+
+    fn write_to(&self, sink: &dyn AuditSink) -> Result<()> {
+        let write = |encoded: &[u8]| batch::decode(encoded, |record| sink.write(record));
+        match &self.content {
+            BatchContent::InMemory(encoded) => write(encoded),
+            BatchContent::Spilled(file) => {
+                let mut encoded = Vec::new();
+                file.lock().read(0, self.bytes, &mut encoded)?;
+                write(&encoded)
+            }
+        }
     }
 }
 
 impl AuditQueue {
-    pub(super) fn new(sink: Arc<dyn AuditSink>) -> AuditQueue {
+    pub(super) fn new(sink: Arc<dyn AuditSink>, spill: Option<Arc<dyn SpillStore>>) -> AuditQueue {
         AuditQueue {
             sink,
+            spill,
+            is_spill_failing: AtomicBool::new(false),
             state: Mutex::default(),
             filled: Signal::default(),
             drained: Signal::default(),
@@ -108,40 +112,77 @@ impl AuditQueue {
         self.wait_for_backlog(tenant, |backlog| backlog.bytes < TENANT_BYTES_MAX).await;
     }
 
-    /// Adds the records of one command without blocking. `client` is `None` for internal events.
-    pub(super) fn push(&self, client: Option<&Client>, records: impl Iterator<Item = Vec<u8>>) {
-        let encoded = FrontCoded::encode_all(records);
-        if encoded.is_empty() {
-            return;
-        }
+    /// Adds the records of one command without waiting for the sink. `client` is `None` for internal events.
+    pub(super) fn push(&self, client: Option<&Client>, mut records: impl Iterator<Item = Vec<u8>>) {
         let tenant = client.map_or(Tenant::ANONYMOUS, |client| client.audit_progress.lock().tenant);
 
+        while let Some(encoded) = batch::encode_next(&mut records) {
+            let bytes = encoded.len();
+            match self.store(tenant, encoded) {
+                Ok(content) => {
+                    let number = self.append(tenant, bytes, content);
+                    if let Some(client) = client {
+                        client.audit_progress.lock().last_batch = Some(number);
+                    }
+                }
+                Err(error) => self.report_loss(&error),
+            }
+        }
+    }
+
+    /// Keeps a batch in memory if there is room, and spills it otherwise.
+    fn store(&self, tenant: Tenant, encoded: Vec<u8>) -> Result<BatchContent> {
+        let is_full = self.state.lock().memory_bytes >= MEMORY_BYTES_MAX;
+        let Some(spill) = self.spill.as_ref().filter(|_| is_full) else {
+            return Ok(BatchContent::InMemory(encoded));
+        };
+
+        let mut file = tenant.enter(|| spill.create())?;
+        file.append(&encoded)?;
+        Ok(BatchContent::Spilled(Mutex::new(file)))
+    }
+
+    /// Returns the number of the new batch.
+    fn append(&self, tenant: Tenant, bytes: usize, content: BatchContent) -> u64 {
         let mut state = self.state.lock();
-        state.last_push += 1;
-        let push = state.last_push;
+        state.last_batch += 1;
+        let number = state.last_batch;
+        let batch = QueuedBatch { number, bytes, content };
+        state.memory_bytes += batch.memory_bytes();
+
         let backlog = state.backlogs.entry(tenant).or_default();
-        backlog.bytes += encoded.iter().map(FrontCoded::memory_bytes).sum::<usize>();
-        backlog.records.extend(encoded.into_iter().map(|content| QueuedRecord { push, content }));
+        backlog.bytes += bytes;
+        backlog.batches.push_back(Arc::new(batch));
         drop(state);
 
-        if let Some(client) = client {
-            client.audit_progress.lock().last_push = Some(push);
-        }
         self.filled.notify();
+        number
+    }
+
+    /// Logs the first loss since the queue last had nothing in memory.
+    fn report_loss(&self, error: &CommandError) {
+        if !self.is_spill_failing.swap(true, Ordering::Relaxed) {
+            tracing::error!(
+                target: "CONTROL",
+                id = 7_148_404,
+                error = error.message(),
+                "Failed to spill the audit events that wait for the console; events are being lost"
+            );
+        }
     }
 
     /// Waits until the records of the client's current request have been written.
     pub(super) async fn wait_for_records_of(&self, client: &Client) {
-        let Some(push) = client.audit_progress.lock().last_push.take() else { return };
+        let Some(batch) = client.audit_progress.lock().last_batch.take() else { return };
         let tenant = client.audit_progress.lock().tenant;
-        self.wait_for_backlog(tenant, |backlog| backlog.has_written(push)).await;
+        self.wait_for_backlog(tenant, |backlog| backlog.has_written(batch)).await;
     }
 
     /// Blocks until all earlier records have been written. Returns false on timeout.
     pub fn flush(&self, timeout: Duration) -> bool {
-        let push = self.state.lock().last_push;
+        let batch = self.state.lock().last_batch;
         let is_written =
-            |state: &State| state.backlogs.values().all(|backlog| backlog.has_written(push));
+            |state: &State| state.backlogs.values().all(|backlog| backlog.has_written(batch));
         block_until(self.wait_until(&self.drained, is_written), Some(timeout)).is_some()
     }
 
@@ -156,24 +197,35 @@ impl AuditQueue {
         self.drained.notify();
     }
 
+    /// Writes the tenant's oldest batches, until [`TURN_BYTES`] have been written or none is left.
     fn write_turn(&self, tenant: Tenant) {
-        let mut state = self.state.lock();
-        let backlog = state.backlogs.entry(tenant).or_default();
-        let turn: Vec<_> = backlog.records.iter().take(RECORDS_PER_TURN).cloned().collect();
-        let mut record = mem::take(&mut backlog.last_written);
-        drop(state);
+        let mut written_bytes = 0;
+        while written_bytes < TURN_BYTES
+            && let Some(batch) = self.oldest_batch(tenant)
+        {
+            if let Err(error) = batch.write_to(&*self.sink) {
+                self.report_loss(&error);
+            }
+            self.remove_oldest(tenant, &batch);
+            written_bytes += batch.bytes;
+        }
+    }
 
-        for queued in &turn {
-            queued.content.decode_over(&mut record);
-            self.sink.write(&record);
+    fn oldest_batch(&self, tenant: Tenant) -> Option<Arc<QueuedBatch>> {
+        self.state.lock().backlogs.get(&tenant)?.batches.front().cloned()
+    }
+
+    fn remove_oldest(&self, tenant: Tenant, batch: &QueuedBatch) {
+        let mut state = self.state.lock();
+        state.memory_bytes -= batch.memory_bytes();
+        if state.memory_bytes == 0 {
+            self.is_spill_failing.store(false, Ordering::Relaxed);
         }
 
-        let mut state = self.state.lock();
         let backlog = state.backlogs.entry(tenant).or_default();
-        backlog.records.drain(..turn.len());
-        backlog.bytes -= turn.iter().map(|queued| queued.content.memory_bytes()).sum::<usize>();
-        backlog.last_written = record;
-        if backlog.records.is_empty() {
+        backlog.batches.pop_front();
+        backlog.bytes -= batch.bytes;
+        if backlog.batches.is_empty() {
             state.backlogs.remove(&tenant);
         }
     }
@@ -201,6 +253,35 @@ mod tests {
     use super::*;
     use std::iter::once;
 
+    /// Stands in for the disk.
+    #[derive(Debug)]
+    struct Disk {
+        is_full: bool,
+    }
+
+    struct DiskFile(Vec<u8>);
+
+    impl SpillStore for Disk {
+        fn create(&self) -> Result<Box<dyn SpillFile>> {
+            if self.is_full {
+                return Err(CommandError::internal("the disk is full"));
+            }
+            Ok(Box::new(DiskFile(Vec::new())))
+        }
+    }
+
+    impl SpillFile for DiskFile {
+        fn append(&mut self, bytes: &[u8]) -> Result<()> {
+            self.0.extend_from_slice(bytes);
+            Ok(())
+        }
+
+        fn read(&self, at: u64, count: usize, out: &mut Vec<u8>) -> Result<()> {
+            out.extend_from_slice(&self.0[at as usize..][..count]);
+            Ok(())
+        }
+    }
+
     fn is_ready(wait: impl Future<Output = ()>) -> bool {
         block_until(wait, Some(Duration::ZERO)).is_some()
     }
@@ -208,7 +289,7 @@ mod tests {
     #[test]
     fn client_waits_only_for_its_own_records() {
         let lines = Arc::new(Lines::default());
-        let queue = AuditQueue::new(lines.clone());
+        let queue = AuditQueue::new(lines.clone(), None);
         let [audited, other] = [1, 2].map(|id| Client::new(id, None));
 
         queue.push(None, once(b"first ".to_vec()));
@@ -228,7 +309,7 @@ mod tests {
     fn backlog_of_a_closed_connection_delays_only_its_tenant() {
         let shop = Tenant::of_database("shop");
         for (owner, delayed) in [(shop, shop), (Tenant::ANONYMOUS_EXPENSIVE, Tenant::ANONYMOUS)] {
-            let queue = AuditQueue::new(Arc::new(Lines::default()));
+            let queue = AuditQueue::new(Arc::new(Lines::default()), None);
             let [closed, next] = [1, 2].map(|id| Client::new(id, None));
             assert!(is_ready(queue.admit(&closed, owner)));
             queue.push(Some(&closed), once(vec![b'x'; TENANT_BYTES_MAX]));
@@ -242,19 +323,15 @@ mod tests {
     }
 
     #[test]
-    fn command_with_many_records_stores_their_prefix_once_and_yields_to_other_tenants() {
+    fn command_with_many_records_yields_to_other_tenants() {
         let lines = Arc::new(Lines::default());
-        let queue = AuditQueue::new(lines.clone());
+        let queue = AuditQueue::new(lines.clone(), None);
         let [busy, other] = [1, 2].map(|id| Client::new(id, None));
-        let shop = Tenant::of_database("shop");
-        assert!(is_ready(queue.admit(&busy, shop)));
+        assert!(is_ready(queue.admit(&busy, Tenant::of_database("shop"))));
 
-        // These include duplicates, and records that are shorter than the preceding one.
-        let user = "u".repeat(10_000);
-        let records: Vec<_> = (0..1000).map(|n| format!("{user}{}\n", n / 2 % 120)).collect();
+        let records: Vec<_> = (0..10_000).map(|n| format!("{n}\n")).collect();
         queue.push(Some(&busy), records.iter().map(|record| record.clone().into_bytes()));
         queue.push(Some(&other), once(b"login\n".to_vec()));
-        assert!(queue.state.lock().backlogs[&shop].bytes < 100_000);
 
         queue.write_round();
         assert!(is_ready(queue.wait_for_records_of(&other)));
@@ -265,5 +342,30 @@ mod tests {
             queue.write_round();
         }
         assert!(lines.0.lock().replace("login\n", "") == records.concat());
+    }
+
+    #[test]
+    fn memory_is_bounded_whatever_the_admitted_requests_add() {
+        const RECORD_BYTES: usize = 100_000;
+
+        for is_full in [false, true] {
+            let lines = Arc::new(Lines::default());
+            let queue = AuditQueue::new(lines.clone(), Some(Arc::new(Disk { is_full })));
+            let records =
+                Vec::from_iter((0..200).map(|n| format!("{n:<50}").repeat(RECORD_BYTES / 50)));
+            for record in &records {
+                queue.push(None, once(record.clone().into_bytes()));
+            }
+            assert!(queue.state.lock().memory_bytes < MEMORY_BYTES_MAX + 2 * RECORD_BYTES);
+            assert_eq!(queue.is_spill_failing.load(Ordering::Relaxed), is_full);
+
+            while !queue.flush(Duration::ZERO) {
+                queue.write_round();
+            }
+            let kept =
+                if is_full { MEMORY_BYTES_MAX.div_ceil(RECORD_BYTES) } else { records.len() };
+            assert!(*lines.0.lock() == records[..kept].concat());
+            assert_eq!(queue.state.lock().memory_bytes, 0);
+        }
     }
 }
