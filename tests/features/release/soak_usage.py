@@ -4,6 +4,7 @@ import base64
 import csv
 import subprocess
 import time
+from urllib.error import HTTPError
 
 from leak_detector import MEMORY_MIB_PER_MINUTE_MAX, growth_per_minute
 
@@ -11,6 +12,7 @@ from harness.programs import http
 from harness.security import ROOT
 
 SAMPLE_SECONDS = 2
+ATTEMPTS = 3
 MIB = 1 << 20
 GROWTH_PER_MINUTE_MAX = {"memory MiB": MEMORY_MIB_PER_MINUTE_MAX, "disk MiB": 2, "descriptors": 0.5, "threads": 0.5}
 
@@ -31,9 +33,19 @@ class UsageRecorder:
                 self._samples.append({"seconds": round(time.monotonic() - started)} | self._sample())
                 writer.writerow(self._samples[-1])
 
-    def _sample(self):
+    def _metrics_page(self):
+        """The server closes a connection whose request takes five seconds to arrive, as it can on a busy machine."""
         credentials = base64.b64encode(f"{ROOT['username']}:{ROOT['password']}".encode()).decode()
-        page = http(self._url, Authorization=f"Basic {credentials}").decode()
+        for attempt in range(1, ATTEMPTS + 1):
+            try:
+                return http(self._url, Authorization=f"Basic {credentials}").decode()
+            except OSError as error:
+                if attempt == ATTEMPTS or isinstance(error, HTTPError):
+                    raise
+                print(f"Requesting the metrics again after {error!r}")
+
+    def _sample(self):
+        page = self._metrics_page()
         lines = [line.rsplit(" ", 1) for line in page.splitlines() if not line.startswith("#")]
         metrics = {name: float(value) for name, value in lines}
 
