@@ -1,7 +1,7 @@
 //! The queue between requests and an audit destination that can block for long, such as a pipe.
 //!
 //! One thread writes the records, so that a waiting request holds no thread. Tenants take turns, and
-//! each tenant's records keep their order. Two waits slow the clients down to the destination's speed:
+//! each tenant's records keep their order. No record is dropped. Two waits slow the clients down instead:
 //!
 //! - A request starts only while its tenant has less than [`TENANT_BYTES_MAX`] in the queue. That
 //!   includes the records of clients that have disconnected.
@@ -11,7 +11,7 @@
 
 use super::{AuditSink, batch};
 use parking_lot::Mutex;
-use quire_errors::{CommandError, Result};
+use quire_errors::Result;
 use quire_execution::wait::Signal;
 use quire_memory::Tenant;
 use quire_query::spill::{SpillFile, SpillStore};
@@ -19,7 +19,6 @@ use quire_request::client::Client;
 use quire_tasks::block_until;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 const TENANT_BYTES_MAX: usize = 256 << 10;
@@ -30,7 +29,6 @@ pub struct AuditQueue {
     sink: Arc<dyn AuditSink>,
     /// `None` on a server that keeps everything in memory.
     spill: Option<Arc<dyn SpillStore>>,
-    is_spill_failing: AtomicBool,
     state: Mutex<State>,
     filled: Signal,
     drained: Signal,
@@ -96,7 +94,6 @@ impl AuditQueue {
         AuditQueue {
             sink,
             spill,
-            is_spill_failing: AtomicBool::new(false),
             state: Mutex::default(),
             filled: Signal::default(),
             drained: Signal::default(),
@@ -118,28 +115,28 @@ impl AuditQueue {
 
         while let Some(encoded) = batch::encode_next(&mut records) {
             let bytes = encoded.len();
-            match self.store(tenant, encoded) {
-                Ok(content) => {
-                    let number = self.append(tenant, bytes, content);
-                    if let Some(client) = client {
-                        client.audit_progress.lock().last_batch = Some(number);
-                    }
-                }
-                Err(error) => self.report_loss(&error),
+            let number = self.append(tenant, bytes, self.store(tenant, encoded));
+            if let Some(client) = client {
+                client.audit_progress.lock().last_batch = Some(number);
             }
         }
     }
 
-    /// Keeps a batch in memory if there is room, and spills it otherwise.
-    fn store(&self, tenant: Tenant, encoded: Vec<u8>) -> Result<BatchContent> {
+    /// Spills a batch if the memory is full. If that fails, the batch stays in memory, because a client can fill the disk.
+    fn store(&self, tenant: Tenant, encoded: Vec<u8>) -> BatchContent {
         let is_full = self.state.lock().memory_bytes >= MEMORY_BYTES_MAX;
         let Some(spill) = self.spill.as_ref().filter(|_| is_full) else {
-            return Ok(BatchContent::InMemory(encoded));
+            return BatchContent::InMemory(encoded);
         };
 
-        let mut file = tenant.enter(|| spill.create())?;
-        file.append(&encoded)?;
-        Ok(BatchContent::Spilled(Mutex::new(file)))
+        let written = tenant.enter(|| spill.create()).and_then(|mut file| {
+            file.append(&encoded)?;
+            Ok(file)
+        });
+        match written {
+            Ok(file) => BatchContent::Spilled(Mutex::new(file)),
+            Err(_) => BatchContent::InMemory(encoded),
+        }
     }
 
     /// Returns the number of the new batch.
@@ -157,18 +154,6 @@ impl AuditQueue {
 
         self.filled.notify();
         number
-    }
-
-    /// Logs the first loss since the queue last had nothing in memory.
-    fn report_loss(&self, error: &CommandError) {
-        if !self.is_spill_failing.swap(true, Ordering::Relaxed) {
-            tracing::error!(
-                target: "CONTROL",
-                id = 7_148_404,
-                error = error.message(),
-                "Failed to spill the audit events that wait for the console; events are being lost"
-            );
-        }
     }
 
     /// Waits until the records of the client's current request have been written.
@@ -204,7 +189,12 @@ impl AuditQueue {
             && let Some(batch) = self.oldest_batch(tenant)
         {
             if let Err(error) = batch.write_to(&*self.sink) {
-                self.report_loss(&error);
+                tracing::error!(
+                    target: "CONTROL",
+                    id = 7_148_404,
+                    error = error.message(),
+                    "Failed to read audit events from a spill file; they are lost"
+                );
             }
             self.remove_oldest(tenant, &batch);
             written_bytes += batch.bytes;
@@ -218,9 +208,6 @@ impl AuditQueue {
     fn remove_oldest(&self, tenant: Tenant, batch: &QueuedBatch) {
         let mut state = self.state.lock();
         state.memory_bytes -= batch.memory_bytes();
-        if state.memory_bytes == 0 {
-            self.is_spill_failing.store(false, Ordering::Relaxed);
-        }
 
         let backlog = state.backlogs.entry(tenant).or_default();
         backlog.batches.pop_front();
@@ -251,6 +238,7 @@ impl AuditQueue {
 mod tests {
     use super::super::tests::Lines;
     use super::*;
+    use quire_errors::CommandError;
     use std::iter::once;
 
     /// Stands in for the disk.
@@ -345,7 +333,7 @@ mod tests {
     }
 
     #[test]
-    fn memory_is_bounded_whatever_the_admitted_requests_add() {
+    fn records_spill_unless_the_disk_is_full_and_none_is_lost() {
         const RECORD_BYTES: usize = 100_000;
 
         for is_full in [false, true] {
@@ -356,15 +344,13 @@ mod tests {
             for record in &records {
                 queue.push(None, once(record.clone().into_bytes()));
             }
-            assert!(queue.state.lock().memory_bytes < MEMORY_BYTES_MAX + 2 * RECORD_BYTES);
-            assert_eq!(queue.is_spill_failing.load(Ordering::Relaxed), is_full);
+            let memory_bytes = queue.state.lock().memory_bytes;
+            assert_eq!(memory_bytes < MEMORY_BYTES_MAX + 2 * RECORD_BYTES, !is_full);
 
             while !queue.flush(Duration::ZERO) {
                 queue.write_round();
             }
-            let kept =
-                if is_full { MEMORY_BYTES_MAX.div_ceil(RECORD_BYTES) } else { records.len() };
-            assert!(*lines.0.lock() == records[..kept].concat());
+            assert!(*lines.0.lock() == records.concat());
             assert_eq!(queue.state.lock().memory_bytes, 0);
         }
     }
