@@ -73,6 +73,7 @@ pub struct Client {
     internal: AtomicBool,
     member_link: AtomicBool,
     overdrawn_since: Mutex<Option<Instant>>,
+    must_hang_up: AtomicBool,
     running_operations: AtomicU32,
     cancelled_operation: AtomicBool,
     /// Whether the client has performed a write on this member.
@@ -110,6 +111,7 @@ impl Client {
             internal: AtomicBool::new(false),
             member_link: AtomicBool::new(false),
             overdrawn_since: Mutex::default(),
+            must_hang_up: AtomicBool::new(false),
             running_operations: AtomicU32::new(0),
             cancelled_operation: AtomicBool::new(false),
             wrote: AtomicBool::new(false),
@@ -308,6 +310,15 @@ impl Client {
 
     pub fn note_cancelled_operation(&self, is_cancelled: bool) {
         self.cancelled_operation.store(is_cancelled, Ordering::Relaxed);
+    }
+
+    /// Records that the server wants to close the connection.
+    pub fn request_hang_up(&self) {
+        self.must_hang_up.store(true, Ordering::Relaxed);
+    }
+
+    pub fn must_hang_up(&self) -> bool {
+        self.must_hang_up.load(Ordering::Relaxed)
     }
 
     pub(crate) fn note_operation_started(&self) {

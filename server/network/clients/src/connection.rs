@@ -39,6 +39,7 @@ use std::io;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::task::Poll;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::{Instant, Sleep};
@@ -193,11 +194,20 @@ impl<S: Socket> ServedConnection<S> {
     async fn serve_requests(&mut self) -> Result<MemberOpening, CloseReason> {
         let client = self.client.clone();
         let requests = pin!(async {
-            loop {
-                if let Some(opening) = self.serve_one().await? {
-                    return Ok(opening);
+            let mut serving = pin!(async {
+                loop {
+                    if let Some(opening) = self.serve_one().await? {
+                        return Ok(opening);
+                    }
                 }
-            }
+            });
+
+            // The listener polls this task after it has requested the hang-up.
+            poll_fn(|cx| match client.must_hang_up() {
+                true => Poll::Ready(Err(CloseReason::HungUp)),
+                false => serving.as_mut().poll(cx),
+            })
+            .await
         });
 
         WORKERS.run(&client, requests).await?

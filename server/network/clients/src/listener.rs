@@ -24,12 +24,12 @@ use quire_security::access_control::{may_log_connection, pre_auth_limits};
 use quire_server_state::Server;
 use quire_tasks::cpu_stalls::{self, Activity};
 use quire_tasks::run_essential;
-use quire_threads::worker_admission::WORKERS;
 use quire_transport::socket::{SharedSocket, Socket, SocketHalf};
 use quire_transport::tls::{
     AcceptedStream, FirstBytes, HandshakeLane, HandshakePeer, MaybeTlsStream, TlsContext,
 };
 use std::fs::Permissions;
+use std::future::pending;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::os::unix::fs::PermissionsExt;
@@ -544,9 +544,20 @@ impl Acceptor {
 
     async fn serve<S: Socket>(&self, new: NewConnection<S>, client: Arc<Client>) {
         let mut listed = self.connections.register(&client);
-        let connection = pin!(Some(self.admit(new, &client)));
-        let ended = WORKERS.run_until_closed(&client, connection, listed.ended()).await;
-        let ended = ended.unwrap_or(CloseReason::HungUp);
+        let closed = async {
+            listed.ended().await;
+
+            // Cancelling an operation needs admission, so the connection then ends itself in its next step.
+            client.request_hang_up();
+            if client.has_running_operation() {
+                pending::<()>().await;
+            }
+        };
+        let ended = tokio::select! {
+            biased;
+            () = closed => CloseReason::HungUp,
+            ended = self.admit(new, &client) => ended,
+        };
         drop(listed);
         client.stop_lingering();
 

@@ -305,34 +305,6 @@ impl WorkerAdmission {
         .await
     }
 
-    /// Polls `connection` until it ends, or drops it after `closing` has completed. Returns `None` in that case.
-    pub async fn run_until_closed<F: Future>(
-        &self,
-        client: &Client,
-        mut connection: Pin<&mut Option<F>>,
-        closing: impl Future<Output = ()>,
-    ) -> Option<F::Output> {
-        let admitted = async {
-            closing.await;
-            if client.has_running_operation() && self.is_congested(client.last_tenant()) {
-                // Boxed, so that it does not enlarge the task of every connection.
-                return Box::pin(self.wait_for_turn(client)).await.ok().flatten();
-            }
-            None
-        };
-
-        // The connection continues meanwhile, because it could otherwise keep a turn that it has been granted.
-        let blocking_permit = tokio::select! {
-            biased;
-            output = connection.as_mut().as_pin_mut()? => return Some(output),
-            permit = admitted => permit,
-        };
-
-        let _blocking_turn = blocking_permit.map(BlockingTurn::begin);
-        self.measure(client, Admission::Turn(client.last_tenant()), || connection.set(None));
-        None
-    }
-
     /// Makes `tenant` the client's tenant, and waits until a task in [`WorkerAdmission::run`] may do more work for it.
     pub async fn continue_for(&self, client: &Client, tenant: impl FnOnce() -> Tenant) {
         // End the step before choosing the tenant, because that charges the client and can classify it as expensive.
@@ -456,9 +428,8 @@ impl WorkerAdmission {
 mod tests {
     use super::Admission::{self, SharedQueue, Uncongested};
     use super::{
-        Abandoned, BLOCKING_STEP, BUSY_DEBT, DEBT_MAX, EXPENSIVE_ANONYMOUS_STEP, LEAD_MAX,
-        LONG_STEP, WORKERS, WorkerAdmission, exclude_from_step, hand_off_worker, note_cpu_permit,
-        queue_of,
+        BLOCKING_STEP, BUSY_DEBT, DEBT_MAX, EXPENSIVE_ANONYMOUS_STEP, LEAD_MAX, LONG_STEP, WORKERS,
+        WorkerAdmission, exclude_from_step, hand_off_worker, note_cpu_permit, queue_of,
     };
     use quire_bson::DocBuf;
     use quire_execution::thread_cpu_time;
@@ -469,12 +440,11 @@ mod tests {
     use quire_request::compute_pool::InlineComputePool;
     use quire_request::operations::{Operation, Operations, Running};
     use std::collections::HashSet;
-    use std::future::{pending, poll_fn};
     use std::panic::{catch_unwind, resume_unwind};
     use std::pin::pin;
     use std::sync::Arc;
     use std::sync::atomic::{AtomicUsize, Ordering};
-    use std::task::{Context, Poll, Waker};
+    use std::task::{Context, Waker};
     use std::time::Duration;
     use tokio::task::yield_now;
     use tokio::time::timeout;
@@ -576,35 +546,19 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn running_operation_is_cancelled_only_in_a_turn() {
-        for (is_running, is_closed_by_server) in
-            [(false, false), (false, true), (true, false), (true, true)]
-        {
+    async fn task_with_a_running_operation_is_not_abandoned() {
+        for is_running in [false, true] {
             let admission = WorkerAdmission::new(0);
             admission.set_memory_critical(true);
-            let (client, running) = departed_client(is_running);
+            let (client, _running) = departed_client(is_running);
 
-            let task = pin!(async {
-                let _running = running;
-                if is_closed_by_server {
-                    pending::<()>().await;
-                }
-            });
-            let connection = pin!(Some(admission.run(&client, task)));
-            let closing =
-                poll_fn(|_| if is_closed_by_server { Poll::Ready(()) } else { Poll::Pending });
-            let mut served = pin!(admission.run_until_closed(&client, connection, closing));
-
+            let task = pin!(async {});
+            let mut admitted = pin!(admission.run(&client, task));
             if is_running {
-                assert!(timeout(2 * HANG_UP_POLL, &mut served).await.is_err());
+                assert!(timeout(2 * HANG_UP_POLL, &mut admitted).await.is_err());
                 admission.set_spare_turns(1);
             }
-            let outcome = served.await;
-            assert_eq!(outcome.is_none(), is_closed_by_server);
-            assert_eq!(
-                matches!(outcome, Some(Err(Abandoned))),
-                !is_running && !is_closed_by_server
-            );
+            assert_eq!(admitted.await.is_ok(), is_running);
         }
     }
 
