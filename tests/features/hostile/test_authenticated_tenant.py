@@ -644,6 +644,20 @@ def test_audit_events_of_closed_connections_delay_no_other_database() -> None:
                 assert server.cpu_seconds() - before < 1
 
 
+def test_interrupted_drop_of_many_indexes_has_one_audit_event(tenant: Tenant, tmp_path: Path) -> None:
+    database = tenant.root.hostile
+    database.items.create_indexes([IndexModel(name, name=name) for name in INDEX_NAMES])
+    with tenant.root.start_session() as session, session.start_transaction():
+        database.items.insert_one({}, session=session)
+        with pytest.raises(OperationFailure, match="time limit"):
+            database.command("dropIndexes", "items", index=INDEX_NAMES, maxTimeMS=100)
+    database.command("dropIndexes", "items", index=INDEX_NAMES)
+
+    records = map(json.loads, (tmp_path / "audit").read_text().splitlines())
+    events = [(record["param"]["indexName"], record["result"]) for record in records if record["atype"] == "dropIndex"]
+    assert events == [(INDEX_NAMES, 50), *((name, 0) for name in INDEX_NAMES)]
+
+
 def test_audit_events_list_a_bounded_part_of_the_roles(tenant: Tenant, tmp_path: Path) -> None:
     roles = [f"{number:010000}" for number in range(12)]
     for role in roles:

@@ -268,7 +268,13 @@ impl BeforeCommand {
                 vec![AuditEvent { kind: "dropCollection", param: doc! { "ns": ns }, result }]
             }
             Audit::DropDatabase => one("dropDatabase", doc! { "ns": database }),
-            Audit::DropIndexes => dropped_indexes(ns, body),
+            // Thousands of waiting commands can fail together without having done any work, so each gets one event.
+            Audit::DropIndexes => match body.get("index") {
+                Some(names @ RawValue::Array(_)) if ending.error.is_some() => {
+                    one("dropIndex", doc! { "ns": ns, "indexName": context.copy(names) })
+                }
+                _ => dropped_indexes(ns, body),
+            },
             Audit::RenameCollection => {
                 let mut param = doc! { "old": context.copy(context.target()) };
                 param.extend(body.get("to").map(|to| ("new".to_owned(), context.copy(to))));
