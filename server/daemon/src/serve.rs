@@ -89,7 +89,7 @@ pub(crate) fn serve(mut settings: Settings) -> Result<(), FatalError> {
     drop(spares);
     runtime.shutdown_timeout(LOG_FLUSH_TIMEOUT);
     http_runtime.shutdown_timeout(LOG_FLUSH_TIMEOUT);
-    logging.flush(LOG_FLUSH_TIMEOUT);
+    logging.finish(LOG_FLUSH_TIMEOUT);
     outcome
 }
 

@@ -5,7 +5,7 @@ use quire_compat::emulated_version::Behaviour;
 use quire_config::exit::ABRUPT;
 use quire_process::exit::FatalError;
 use quire_process::shutdown::Shutdown;
-use quire_request::operations::Stop;
+use quire_request::operations::{Operations, Stop};
 use quire_server_state::Server;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -16,6 +16,11 @@ const STEP_DOWN_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a former primary keeps serving during shutdown. Drivers retry a write that a secondary
 /// rejects, but not always one whose connection or handshake fails.
 const HANDOVER_DRAIN: Duration = Duration::from_secs(1);
+
+/// If no interrupted operation ends for this long, the others are abandoned.
+const OPERATION_END_TIMEOUT: Duration = Duration::from_secs(2);
+
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Shuts down: stops accepting clients, waits for running operations or interrupts them, and
 /// flushes all data. In quiesce mode a replica set member keeps accepting connections while it
@@ -47,7 +52,7 @@ pub(crate) async fn shut_down(
         shutdown.stop_accepting();
     }
     while server.operations().count_active() > 0 && since.elapsed() < shutdown.grace_period() {
-        tokio::time::sleep(Duration::from_millis(5)).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 
     shutdown.stop_accepting();
@@ -79,6 +84,9 @@ pub(crate) async fn shut_down(
     if let Some(replication) = replication {
         replication.links.close().await;
     }
+    if server.security().audit_log().is_some() {
+        end_operations(server.operations()).await;
+    }
     tracing::info!(
         target: "CONTROL",
         id = 23138,
@@ -87,4 +95,24 @@ pub(crate) async fn shut_down(
         "Shutting down"
     );
     Ok(())
+}
+
+/// Interrupts the running operations, and waits until they have written their audit events. Call it when no more
+/// changes can be applied, because it does not wait for later operations.
+async fn end_operations(operations: &Operations) {
+    let mut remaining = Vec::new();
+    for operation in operations.list() {
+        operation.stop(Stop::ShuttingDown);
+        remaining.push(operation.id);
+    }
+
+    let mut last_end = Instant::now();
+    while !remaining.is_empty() && last_end.elapsed() < OPERATION_END_TIMEOUT {
+        tokio::time::sleep(POLL_INTERVAL).await;
+        let count = remaining.len();
+        remaining.retain(|id| operations.find(*id).is_some());
+        if remaining.len() < count {
+            last_end = Instant::now();
+        }
+    }
 }

@@ -6,9 +6,9 @@ import os
 import socket
 import time
 import uuid
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
-from contextlib import ExitStack, closing, contextmanager, suppress
+from contextlib import AbstractContextManager, ExitStack, closing, contextmanager, suppress
 from pathlib import Path
 from threading import Barrier, Event
 from urllib.error import HTTPError
@@ -26,6 +26,7 @@ from test_admission import SUM, restrict_cpus, send_to_all
 from test_mechanisms import endless, endless_loop, running, spare_connections
 from test_retained_memory import evictions, fill_caches, growing_branches
 
+from harness.fail_points import fail_point
 from harness.programs import http, reserve_port
 from harness.replica_set import ReplicaSet
 from harness.server import Server
@@ -33,6 +34,7 @@ from harness.waiting import eventually
 
 MERGE = {"aggregate": "items", "pipeline": [{"$merge": "copies"}], "cursor": {}}
 INDEX_NAMES = [f"field{number}" for number in range(63)]
+DROP_INDEXES = {"dropIndexes": "items", "index": INDEX_NAMES}
 
 
 class Tenant:
@@ -573,34 +575,55 @@ def test_requests_that_wait_for_the_audit_console_hold_no_thread() -> None:
 
 
 @contextmanager
-def blocked_commands(server: Server, root: MongoClient, command: Document, count: int) -> Iterator[list[Connection]]:
-    """Sends a command that waits for a transaction on many connections. Their user has a role that takes 180 KB in each audit event."""
+def open_transaction(root: MongoClient) -> Iterator[None]:
+    """Makes catalog changes to `items` wait."""
+    with root.start_session() as session:
+        session.start_transaction()
+        root.hostile.items.insert_one({}, session=session)
+        yield
+
+
+def stopped_apply(root: MongoClient) -> AbstractContextManager[None]:
+    """Makes the first catalog change wait for its commit, and the others in the queue that all tenants share."""
+    return fail_point(root, "rsSyncApplyStop", "alwaysOn")
+
+
+Obstacle = Callable[[MongoClient], AbstractContextManager[None]]
+
+
+@contextmanager
+def blocked_commands(
+    server: Server, root: MongoClient, command: Document, count: int, obstacle: Obstacle = open_transaction
+) -> Iterator[list[Connection]]:
+    """Sends a command that has to wait on many connections. Their user has a role that takes 180 KB in each audit event."""
     root.hostile.command("createUser", USER, pwd=PASSWORD, roles=["dbOwner"])
     root.hostile.items.create_indexes([IndexModel(name, name=name) for name in INDEX_NAMES])
     assert spare_connections(root) >= count
-    with ExitStack() as held, root.start_session() as session:
+    with ExitStack() as held:
         connections = [held.enter_context(closing(Connection(server))) for _ in range(count)]
         role = "\x01" * 30_000
         root.hostile.command("createRole", role, roles=[], privileges=[])
         root.hostile.command("grantRolesToUser", USER, roles=[role])
 
-        session.start_transaction()
-        root.hostile.items.insert_one({}, session=session)
+        held.enter_context(obstacle(root))
         for connection in connections:
             connection.send(command)
-        waiting = [{"$currentOp": {"allUsers": True}}, {"$match": {f"command.{next(iter(command))}": "items"}}, {"$project": {"opid": 1}}]
+        waiting = [{"$currentOp": {"allUsers": True}}, {"$match": {f"command.{next(iter(command))}": {"$exists": True}}}, {"$project": {"opid": 1}}]
         eventually(lambda: len(list(root.admin.aggregate(waiting))) == count, "the commands to wait")
         yield connections
 
 
 class CountedEvents(PausedLines):
-    """Counts the events of `collMod` instead of keeping them."""
+    """Counts the events of one type instead of keeping them."""
 
-    events = 0
+    def __init__(self, action_type: str) -> None:
+        super().__init__()
+        self._prefix = f'{{"atype":"{action_type}"'
+        self.events = 0
 
     def append(self, line: str) -> None:
         self.resumed.wait()
-        if line.startswith('{"atype":"collMod"'):
+        if line.startswith(self._prefix):
             self.events += 1
         else:
             super().append(line)
@@ -612,7 +635,7 @@ def test_audit_events_of_running_commands_spill_while_the_console_waits() -> Non
     with Server(*LIMIT, "--auth", "--auditDestination", "console") as server, ExitStack() as held:
         root = Tenant(server, held).root
         with blocked_commands(server, root, {"collMod": "items", "validator": {"a": 1}}, count) as connections:
-            lines = server.lines = CountedEvents()
+            lines = server.lines = CountedEvents("collMod")
             try:
                 for connection in connections:
                     connection.close()
@@ -624,14 +647,36 @@ def test_audit_events_of_running_commands_spill_while_the_console_waits() -> Non
         assert memory_mib(server) <= TOLERATED_MIB
 
 
-@pytest.mark.tier2
-def test_audit_events_of_closed_connections_delay_no_other_database() -> None:
+@pytest.mark.tier3
+def test_shutdown_writes_the_audit_events_of_all_interrupted_commands() -> None:
+    count = 200
+    flags = ["--auth", "--auditDestination", "console", "--setParameter", "shutdownTimeoutMillisForSignaledShutdown=0"]
+    with Server(*LIMIT, *flags) as server, ExitStack() as held:
+        root = Tenant(server, held).root
+        with blocked_commands(server, root, DROP_INDEXES, count):
+            lines = server.lines = CountedEvents("dropIndex")
+            lines.resumed.set()
+            restrict_cpus(server, 1)
+            assert server.stop(timeout=REPLY_TIMEOUT_SECONDS) == 0
+
+        assert lines.events == count * len(INDEX_NAMES)
+
+
+@pytest.mark.parametrize(
+    ("command", "obstacle"),
+    [
+        pytest.param(DROP_INDEXES, open_transaction, id="behind a transaction", marks=pytest.mark.tier3),
+        pytest.param(DROP_INDEXES, stopped_apply, id="in a shared queue", marks=pytest.mark.tier2),
+        pytest.param({"applyOps": [{"op": "c", "ns": "hostile.$cmd", "o": DROP_INDEXES}]}, stopped_apply, id="nested", marks=pytest.mark.tier3),
+    ],
+)
+def test_audit_events_of_closed_connections_delay_no_other_database(command: Document, obstacle: Obstacle) -> None:
     """The connections beyond half of `--maxConns` may not linger."""
     audit = ["--auditDestination", "file", "--auditFormat", "JSON", "--auditPath", os.devnull]
-    with Server(*LIMIT, "--auth", "--maxConns", "700", *audit) as server, ExitStack() as held:
+    with Server(*LIMIT, "--auth", "--maxConns", "700", "--setParameter", "enableTestCommands=1", *audit) as server, ExitStack() as held:
         root = Tenant(server, held).root
         root.bystander.items.insert_one({})
-        with blocked_commands(server, root, {"dropIndexes": "items", "index": INDEX_NAMES}, 600) as connections:
+        with blocked_commands(server, root, command, 600, obstacle) as connections:
             restrict_cpus(server, 1)
             for connection in connections:
                 connection.close()
@@ -642,20 +687,6 @@ def test_audit_events_of_closed_connections_delay_no_other_database() -> None:
                 remaining = root.bystander.command("serverStatus")["connections"]["current"]
                 assert root.bystander.items.find_one()
                 assert server.cpu_seconds() - before < 1
-
-
-def test_interrupted_drop_of_many_indexes_has_one_audit_event(tenant: Tenant, tmp_path: Path) -> None:
-    database = tenant.root.hostile
-    database.items.create_indexes([IndexModel(name, name=name) for name in INDEX_NAMES])
-    with tenant.root.start_session() as session, session.start_transaction():
-        database.items.insert_one({}, session=session)
-        with pytest.raises(OperationFailure, match="time limit"):
-            database.command("dropIndexes", "items", index=INDEX_NAMES, maxTimeMS=100)
-    database.command("dropIndexes", "items", index=INDEX_NAMES)
-
-    records = map(json.loads, (tmp_path / "audit").read_text().splitlines())
-    events = [(record["param"]["indexName"], record["result"]) for record in records if record["atype"] == "dropIndex"]
-    assert events == [(INDEX_NAMES, 50), *((name, 0) for name in INDEX_NAMES)]
 
 
 def test_audit_events_list_a_bounded_part_of_the_roles(tenant: Tenant, tmp_path: Path) -> None:

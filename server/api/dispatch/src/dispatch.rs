@@ -10,6 +10,8 @@ use quire_commands::legacy;
 use quire_compat::{emulated_version, stable_api};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::COLLECTION_SCAN;
+use quire_execution::wait::{Either, race, yield_now};
+use quire_execution::writes::ends_command;
 use quire_failpoints::{CommandOutcome, FailCommand};
 use quire_privileges::EXTERNAL;
 use quire_protocol::Request;
@@ -27,8 +29,8 @@ use quire_request::reply::{FinishedReply, Reply};
 use quire_request::reply_memory::ReplyMemory;
 use quire_security::access_control::tenant_of;
 use quire_security::access_control::{adopt_session, authorize, impersonate};
-use quire_security::audit::AuditedCommand;
-use quire_server_state::{Command, Context, Server, profiler};
+use quire_security::audit::{AuditContext, AuditedCommand};
+use quire_server_state::{Command, Context, Handler, Server, profiler};
 use quire_telemetry::operation_report::FinishedCommand;
 use quire_telemetry::top::CollectionScan;
 use quire_transactions::concerns::Concerns;
@@ -43,7 +45,9 @@ pub enum Response {
     HangUp,
 }
 
-/// Runs one request to completion. Dropping the future cancels the command.
+/// Runs one request to completion. Dropping the future cancels the command, and writes its audit events.
+///
+/// After [`Client::request_hang_up`], one poll makes the command release its locks and leave all shared queues.
 pub async fn run(server: &Arc<Server>, client: &Arc<Client>, request: &Request) -> Response {
     let security = server.security();
     if !is_monitoring(request) {
@@ -110,6 +114,15 @@ async fn respond(
         Ok(concerns) => (concerns, None),
         Err(error) => (Concerns::default(), Some(error)),
     };
+
+    let audited = AuditedCommand::begin(&AuditContext {
+        security: server.security(),
+        client,
+        command,
+        request,
+        generic: &generic,
+        operation,
+    });
     let query_record = OnceLock::new();
     let context = Context {
         server,
@@ -120,15 +133,17 @@ async fn respond(
         operation,
         transaction: None,
         injected,
+        audited: audited.as_ref(),
         query_record: &query_record,
         scripts: OnceLock::new(),
     };
-    let audited = context.begin_audit(command);
+
+    let has_started = rejection.is_none();
     let outcome = match rejection {
         None => {
             count(server, command.class);
             query_stats::begin(&context);
-            let mut execution = pin!(execute(*run, &context));
+            let mut execution = pin!(execute_until_hang_up(*run, &context));
             poll_fn(|cx| {
                 operation.poll(|| {
                     AuditedCommand::observe(audited.as_ref(), || execution.as_mut().poll(cx))
@@ -141,8 +156,16 @@ async fn respond(
     if operation.wrote() {
         client.note_written();
     }
-    if let Some(audited) = audited {
-        audited.end(outcome.as_ref());
+    if let Some(audited) = &audited {
+        audited.note_outcome(outcome.as_ref());
+    }
+
+    // Other outcomes must not wait here, because they can be large and have no reservation yet.
+    if has_started && outcome.as_ref().is_err_and(ends_command) {
+        wait_for_next_step(client).await;
+    }
+    if let Some(audited) = &audited {
+        audited.write_events();
     }
 
     // An error can be as large as a result, so the finished reply is what counts against the budget.
@@ -161,12 +184,29 @@ async fn respond(
     let took = operation.duration();
     legacy::record_outcome(server, client, command, answer.body.as_raw());
     let reply_bytes = answer.body.as_bytes().len();
-    record_finished(
-        &context,
-        &FinishedCommand { command, took, error: error.as_ref(), reply_bytes },
-    )
-    .await;
+    let finished = FinishedCommand { command, took, error: error.as_ref(), reply_bytes };
+    race(record_finished(&context, &finished), client.hang_up_requested()).await;
     Ok(if operation.hangs_up() { Response::HangUp } else { Response::Answer(answer) })
+}
+
+/// Executes a command, unless its connection starts to close.
+async fn execute_until_hang_up(run: Handler, context: &Context<'_>) -> Result<Reply> {
+    let execution = pin!(execute(run, context));
+    match race(context.client.hang_up_requested(), execution).await {
+        Either::First(()) => Err(CommandError::new(Code::ClientDisconnect, "client disconnected")),
+        Either::Second(outcome) => outcome,
+    }
+}
+
+/// Thousands of commands can be interrupted together in a shared queue, whose wake-ups bypass admission control.
+/// They therefore report the interruption in a later step.
+async fn wait_for_next_step(client: &Client) {
+    yield_now().await;
+
+    // A connection that notices a disconnect polls its command again in the same step.
+    if client.must_hang_up() {
+        yield_now().await;
+    }
 }
 
 /// Returns whether a request is a write that gets no reply (`w: 0`). A disconnect must not cancel it, because

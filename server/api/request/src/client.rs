@@ -9,9 +9,11 @@ use quire_errors::{Code, CommandError, Result};
 use quire_memory::{FairQuota, MemoryAccount, QuotaClaim, Tenant};
 use quire_privileges::{LoginState, PresentedCertificate, RoleName};
 use std::fmt;
+use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
+use std::task::Poll;
 use std::time::{Duration, Instant};
 
 /// How often a connection checks for a disconnect while it does not read its socket.
@@ -312,13 +314,19 @@ impl Client {
         self.cancelled_operation.store(is_cancelled, Ordering::Relaxed);
     }
 
-    /// Records that the server wants to close the connection.
+    /// Records that the connection is closing, which cancels its command.
     pub fn request_hang_up(&self) {
         self.must_hang_up.store(true, Ordering::Relaxed);
     }
 
     pub fn must_hang_up(&self) -> bool {
         self.must_hang_up.load(Ordering::Relaxed)
+    }
+
+    /// Completes after [`Client::request_hang_up`]. It registers no waker, because the connection's own task makes
+    /// that request, and then polls its command.
+    pub async fn hang_up_requested(&self) {
+        poll_fn(|_| if self.must_hang_up() { Poll::Ready(()) } else { Poll::Pending }).await;
     }
 
     pub(crate) fn note_operation_started(&self) {

@@ -18,11 +18,10 @@ use quire_query::{
 use quire_replset::{ReplicaSet, status};
 use quire_request::arguments::read_arguments;
 use quire_request::client::Client;
-use quire_request::command::CommandProperties;
 use quire_request::generic_arguments::GenericArguments;
 use quire_request::namespaces::{invalid_namespace, namespace};
 use quire_request::operations::Operation;
-use quire_security::audit::{AuditContext, AuditedCommand};
+use quire_security::audit::AuditedCommand;
 use quire_telemetry::query_stats::QueryRecord;
 use quire_transactions::SessionContext;
 use quire_transactions::checkouts::TransactionStatement;
@@ -39,6 +38,8 @@ pub struct Context<'a> {
     pub transaction: Option<&'a TransactionStatement<'a>>,
     /// The `failCommand` fault to inject into this command.
     pub injected: Option<&'a FailCommand>,
+    /// `None` if auditing is disabled.
+    pub audited: Option<&'a AuditedCommand<'a>>,
     /// Collects the metrics for `$queryStats`; unset if the query is not sampled.
     pub query_record: &'a OnceLock<Arc<QueryRecord>>,
     /// The command's JavaScript context, created on first use.
@@ -57,20 +58,6 @@ impl<'a> Context<'a> {
     /// Returns a context for a nested command of the same operation.
     pub fn for_nested<'p>(&'p self, part: &'p Request) -> Context<'p> {
         Context { request: part, scripts: self.scripts.clone(), ..*self }
-    }
-
-    /// Starts auditing this context's request. Returns `None` if auditing is disabled.
-    pub fn begin_audit(&self, command: &'a CommandProperties) -> Option<AuditedCommand<'a>> {
-        let Context { server, client, request, generic, operation, .. } = *self;
-        let security = server.security();
-        AuditedCommand::begin(&AuditContext {
-            security,
-            client,
-            command,
-            request,
-            generic,
-            operation,
-        })
     }
 
     /// Returns a copy of this context that runs in the given transaction.

@@ -34,7 +34,7 @@ use quire_threads::large_messages::{BYTES_SERVING_MAX, run_codec, work_on};
 use quire_threads::worker_admission::{Abandoned, WORKERS};
 use quire_transport::socket::Socket;
 use quire_transport::tls::{FirstBytes, TlsAcceptError};
-use std::future::poll_fn;
+use std::future::{pending, poll_fn};
 use std::io;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
@@ -194,20 +194,11 @@ impl<S: Socket> ServedConnection<S> {
     async fn serve_requests(&mut self) -> Result<MemberOpening, CloseReason> {
         let client = self.client.clone();
         let requests = pin!(async {
-            let mut serving = pin!(async {
-                loop {
-                    if let Some(opening) = self.serve_one().await? {
-                        return Ok(opening);
-                    }
+            loop {
+                if let Some(opening) = self.serve_one().await? {
+                    return Ok(opening);
                 }
-            });
-
-            // The listener polls this task after it has requested the hang-up.
-            poll_fn(|cx| match client.must_hang_up() {
-                true => Poll::Ready(Err(CloseReason::HungUp)),
-                false => serving.as_mut().poll(cx),
-            })
-            .await
+            }
         });
 
         WORKERS.run(&client, requests).await?
@@ -690,16 +681,29 @@ impl<S: Socket> ServedConnection<S> {
         // take long and would otherwise delay other connections.
         let bytes = request.message_bytes();
         let mut work = poll_fn(|cx| work_on(bytes, || work.as_mut().poll(cx)));
+
         let watches = server.info().emulated_version.has(Behaviour::InterruptOnDisconnect);
+        let abandoned = async {
+            let reason = disconnect(&mut self.stream, &mut self.frames, client).await;
+            // The client of an unacknowledged write had no reason to wait.
+            if quire_dispatch::is_unacknowledged_write(server, request) && client.try_linger() {
+                pending::<()>().await;
+            }
+            reason
+        };
         let reason = tokio::select! {
             biased;
+            () = client.hang_up_requested() => CloseReason::HungUp,
             response = &mut work => return Ok(response),
-            reason = disconnect(&mut self.stream, &mut self.frames, client), if watches => reason,
+            reason = abandoned, if watches => reason,
         };
 
-        // The client of an unacknowledged write had no reason to wait.
-        if quire_dispatch::is_unacknowledged_write(server, request) && client.try_linger() {
-            return Ok(work.await);
+        // Dropping the command writes its audit events, which needs a turn. Its execution must end first, or it
+        // could hold a permit of a shared queue while it waits.
+        if client.has_running_operation() {
+            client.request_hang_up();
+            let _ = poll_fn(|cx| Poll::Ready(Pin::new(&mut work).poll(cx))).await;
+            WORKERS.continue_for(client, || client.last_tenant()).await;
         }
         Err(reason)
     }

@@ -547,7 +547,7 @@ impl Acceptor {
         let closed = async {
             listed.ended().await;
 
-            // Cancelling an operation needs admission, so the connection then ends itself in its next step.
+            // Cancelling an operation needs admission, so the connection then ends itself.
             client.request_hang_up();
             if client.has_running_operation() {
                 pending::<()>().await;

@@ -70,11 +70,10 @@ pub enum PauseReason {
     Other,
 }
 
-/// Records that the work on this thread is suspending itself only to let other work run.
+/// Records that the work on this thread is suspending itself only to let other work run. That replaces the reason of
+/// a wait that it has abandoned in the same step.
 pub(crate) fn note_yield() {
-    if USED_UP.get() {
-        PAUSE.set(PauseReason::SliceUsedUp);
-    }
+    PAUSE.set(if USED_UP.get() { PauseReason::SliceUsedUp } else { PauseReason::Other });
 }
 
 /// Records that the work on this thread is suspending itself in a queue that tenants share.
@@ -167,6 +166,15 @@ mod tests {
         slice.ends = Instant::now();
         let calls = (1..).find(|_| slice.is_over());
         assert!(calls.is_some_and(|calls| calls <= STRIDE_MAX));
+    }
+
+    #[test]
+    fn yield_replaces_an_abandoned_wait_in_a_shared_queue() {
+        let wait_and_yield = || {
+            super::note_shared_queue();
+            super::note_yield();
+        };
+        assert_eq!(run_in_slices(SliceLength::Short, wait_and_yield), Other);
     }
 
     #[test]

@@ -18,7 +18,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 pub const QUERY_DIRECTORY: &str = "_tmp";
 
-/// Audit events have their own quota, so that queries cannot keep them in memory. Open it after its parent.
+/// Audit events have their own quota, which queries cannot use up. Open it after its parent.
 pub const AUDIT_DIRECTORY: &str = "_tmp/audit";
 
 /// By default, spill files may use at most `1 / QUOTA_DIVISOR` of the disk.

@@ -128,6 +128,14 @@ impl Logging {
         self.queue.flush(timeout.saturating_sub(started.elapsed())) && is_audit_written
     }
 
+    /// Like [`Logging::flush`], but first waits for the audit console for as long as its reader makes progress.
+    pub fn finish(&self, timeout: Duration) {
+        if let Some(queue) = self.audit_queue.get() {
+            queue.drain(timeout);
+        }
+        self.queue.flush(timeout);
+    }
+
     /// Returns the number of lines dropped because the queue was full.
     pub fn dropped(&self) -> u64 {
         self.queue.dropped()

@@ -7,11 +7,9 @@ use quire_errors::{Code, Result};
 use quire_protocol::Request;
 use quire_request::command::DatabaseScope;
 use quire_request::reply::Reply;
-use quire_security::audit::AuditedCommand;
 use quire_server_state::{Context, Handler};
 use quire_time_series::system_buckets::SYSTEM_BUCKETS;
-use std::future::poll_fn;
-use std::pin::pin;
+use std::sync::Arc;
 
 /// The commands that `applyOps` supports, each with the error codes that mean the command has
 /// already been applied.
@@ -72,12 +70,11 @@ async fn run_command(context: &Context<'_>, change: &CatalogOperation<'_>) -> Re
     }
     let database =
         if command.properties.scope == DatabaseScope::Admin { "admin" } else { change.database };
-    let request = Request::embedded(database, change.o);
+    let request = Arc::new(Request::embedded(database, change.o));
     let context = context.for_nested(&request);
     let created_uuid = change.uuid.filter(|_| *name == "create");
 
-    let audited = context.begin_audit(&command.properties);
-    let mut execution = pin!(async {
+    let execution = async {
         match (created_uuid, command.run) {
             (Some(uuid), _) => {
                 crate::catalog::create_as(&context, uuid).await.map(|()| Reply::ok())
@@ -85,13 +82,11 @@ async fn run_command(context: &Context<'_>, change: &CatalogOperation<'_>) -> Re
             (None, Handler::Sync(run)) => run(&context),
             (None, Handler::Async(run)) => run(&context).await,
         }
-    });
-    let outcome =
-        poll_fn(|cx| AuditedCommand::observe(audited.as_ref(), || execution.as_mut().poll(cx)))
-            .await;
-    if let Some(audited) = audited {
-        audited.end(outcome.as_ref());
-    }
+    };
+    let outcome = match context.audited {
+        Some(audited) => audited.run_nested(&command.properties, request.clone(), execution).await,
+        None => execution.await,
+    };
 
     match outcome {
         Err(error) if created_uuid.is_some() || !done.contains(&error.code()) => Err(error),

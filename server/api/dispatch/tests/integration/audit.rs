@@ -1,7 +1,9 @@
 //! Tests of the audit log.
 
 use quire_bson::{Binary, BinarySubtype, Bson, Document, doc};
-use quire_in_process::Rig;
+use quire_in_process::{Rig, lsid, request};
+use quire_request::operations::Stop;
+use std::task::{Context, Waker};
 
 fn audited(rig: &Rig) -> Vec<(String, Document, i32)> {
     let records = std::mem::take(&mut *rig.host.audited.lock());
@@ -205,6 +207,51 @@ fn audits_interrupted_changes() {
         [ended(50), ended(11601)],
         "the last command was rejected, not interrupted"
     );
+}
+
+/// Starts `command`, which must wait for a transaction on `db.c`, and polls it once after each of the interruptions.
+/// Checks that this writes no events, and returns those that are written when the command is dropped.
+fn events_after(command: &Document, interruptions: &[fn(&Rig)]) -> Vec<(String, Document, i32)> {
+    let rig = Rig::audited_primary().with_documents([doc! {"_id": 1}]);
+    let statement = doc! {
+        "insert": "c",
+        "documents": [{"_id": 2}],
+        "lsid": lsid(1),
+        "txnNumber": 1_i64,
+        "autocommit": false,
+        "startTransaction": true,
+    };
+    rig.ok("db", statement);
+    audited(&rig);
+
+    let request = request("db", command.clone(), &[]);
+    let mut running = Box::pin(quire_dispatch::run(&rig.server, &rig.client, &request));
+    let mut cx = Context::from_waker(Waker::noop());
+    assert!(running.as_mut().poll(&mut cx).is_pending());
+
+    for interrupt in interruptions {
+        interrupt(&rig);
+        assert!(running.as_mut().poll(&mut cx).is_pending());
+    }
+    assert_eq!(audited(&rig), []);
+
+    drop(running);
+    audited(&rig)
+}
+
+#[test]
+fn interrupted_command_writes_its_events_in_a_later_step() {
+    let hang_up = |rig: &Rig| rig.client.request_hang_up();
+    let kill = |rig: &Rig| rig.server.operations().stop_all(Stop::Killed);
+    let dropped = |code| [("dropCollection".to_owned(), doc! {"ns": "db.c"}, code)];
+
+    let drop = doc! {"drop": "c"};
+    let nested = doc! {"applyOps": [{"op": "c", "ns": "db.$cmd", "o": &drop}]};
+    for command in [&drop, &nested] {
+        assert_eq!(events_after(command, &[hang_up]), dropped(279));
+        assert_eq!(events_after(command, &[kill]), dropped(11601));
+        assert_eq!(events_after(command, &[kill, hang_up]), dropped(11601));
+    }
 }
 
 #[test]

@@ -7,13 +7,13 @@ use quire_protocol::{
     ClientReply, Compressor, DecodeLimits, FrameBuffer, MESSAGE_BYTES_MAX, MessageFlags,
     MsgRequest, Violation, compress,
 };
-use quire_transport::socket::SharedSocket;
+use quire_transport::socket::{SharedSocket, Socket};
 use std::sync::Arc;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;
 use tokio::task::JoinHandle;
 
-fn connected(rig: &Rig) -> (UnixStream, JoinHandle<CloseReason>) {
+fn connection(rig: &Rig) -> (UnixStream, ServedConnection<impl Socket + use<>>) {
     let (near, far) = UnixStream::pair().expect("a pair of sockets");
     let connection = ServedConnection::new(
         SharedSocket::from(far),
@@ -23,6 +23,11 @@ fn connected(rig: &Rig) -> (UnixStream, JoinHandle<CloseReason>) {
         None,
         Arc::new(ScriptThreads::default()),
     );
+    (near, connection)
+}
+
+fn connected(rig: &Rig) -> (UnixStream, JoinHandle<CloseReason>) {
+    let (near, connection) = connection(rig);
     (near, tokio::spawn(connection.serve()))
 }
 
@@ -107,6 +112,28 @@ async fn idle_unauthenticated_client_is_disconnected() {
     // Receiving part of a message does not reset the idle timeout.
     client.write_all(&long_hello(100)[..50]).await.expect("written");
     assert!(matches!(served.await.expect("no panic"), CloseReason::IdleTimeout));
+}
+
+#[tokio::test]
+async fn server_can_close_a_connection_whose_command_waits() {
+    let rig = Rig::new();
+    rig.ok("admin", doc! { "fsync": 1, "lock": true });
+    let (mut client, connection) = connection(&rig);
+    let insert = doc! { "insert": "c", "documents": [{}], "$db": "db" };
+    client.write_all(&message(&insert)).await.expect("written");
+
+    // Like the listener, this makes the request from the connection's task, and then polls it.
+    let close = async {
+        while !rig.client.has_running_operation() {
+            tokio::task::yield_now().await;
+        }
+        rig.client.request_hang_up();
+    };
+    let ((), ended) = tokio::join!(biased; close, connection.serve());
+
+    assert!(matches!(ended, CloseReason::HungUp), "{ended:?}");
+    assert!(!rig.client.has_running_operation());
+    assert_eq!(client.read(&mut [0]).await.expect("the end of the stream"), 0);
 }
 
 #[tokio::test]

@@ -10,11 +10,12 @@
 use super::record::user_document;
 use super::{AuditEvent, database_replacement, direct_auth_mutation, uninterrupted};
 use crate::SecurityState;
+use parking_lot::Mutex;
 use quire_bson::{
     Binary, BinarySubtype, Bson, DocBuf, Document, RawDoc, RawValue, doc, shell_value,
 };
 use quire_documents::{Catalog, Namespace};
-use quire_errors::{Code, CommandError};
+use quire_errors::{Code, CommandError, Result};
 use quire_execution::writes::ends_command;
 use quire_execution::{CatalogRecorder, ProposedChanges};
 use quire_protocol::Request;
@@ -29,6 +30,8 @@ use quire_request::operations::Operation;
 use quire_request::redaction;
 use quire_request::reply::{Reply, attached_write_concern_error};
 use std::collections::BTreeSet;
+use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::Arc;
 
 const COMMAND_BYTES_MAX: usize = 50_000;
@@ -116,11 +119,20 @@ fn truncated(text: &str) -> String {
     redaction::abbreviate(text, TEXT_BYTES_MAX)
 }
 
-/// A running command whose audit events are written when it ends or is dropped.
+/// A running command. Its audit events are written on drop, unless [`AuditedCommand::write_events`] has done so.
 pub struct AuditedCommand<'a> {
     context: AuditContext<'a>,
-    /// The state captured before the command ran; `None` once the audit events have been written.
-    before: Option<Box<BeforeCommand>>,
+    before: Box<BeforeCommand>,
+    /// How the command has ended, or ends if it is dropped; `None` once the events have been written.
+    ending: Mutex<Option<Ending>>,
+    /// The command that is running within this one. It is kept here, so that cancelling the execution writes no events.
+    nested: Mutex<Option<Arc<NestedCommand>>>,
+}
+
+struct NestedCommand {
+    command: &'static CommandProperties,
+    request: Arc<Request>,
+    before: BeforeCommand,
 }
 
 /// State captured before a command runs, to work out what it changed.
@@ -139,68 +151,105 @@ impl<'a> AuditedCommand<'a> {
     /// Starts auditing a command. Returns `None` if auditing is disabled.
     pub fn begin(context: &AuditContext<'a>) -> Option<AuditedCommand<'a>> {
         context.security.audit_log.as_ref()?;
-        let audit = context.command.audit;
+        Some(AuditedCommand {
+            context: *context,
+            before: Box::new(BeforeCommand::capture(context)),
+            ending: Mutex::new(Some(Ending::DISCONNECTED)),
+            nested: Mutex::new(None),
+        })
+    }
 
+    /// Runs one step of a command that may be audited, and observes its catalog changes.
+    #[inline]
+    pub fn observe<T>(audited: Option<&AuditedCommand<'_>>, step: impl FnOnce() -> T) -> T {
+        match audited {
+            Some(audited) => audited.before.catalog_recorder.record(step),
+            None => step(),
+        }
+    }
+
+    /// Runs a command within this one, and audits it separately.
+    pub async fn run_nested(
+        &self,
+        command: &'static CommandProperties,
+        request: Arc<Request>,
+        execution: impl Future<Output = Result<Reply>>,
+    ) -> Result<Reply> {
+        let context = AuditContext { command, request: &request, ..self.context };
+        let before = BeforeCommand::capture(&context);
+        let nested = Arc::new(NestedCommand { command, request, before });
+        *self.nested.lock() = Some(nested.clone());
+
+        let mut execution = pin!(execution);
+        let recorder = &nested.before.catalog_recorder;
+        let outcome = poll_fn(|cx| recorder.record(|| execution.as_mut().poll(cx))).await;
+        self.write_nested_events(Ending::of(&self.context, outcome.as_ref()));
+        outcome
+    }
+
+    /// Records how the command has ended, for the events that are written later.
+    pub fn note_outcome(&self, outcome: Result<&Reply, &CommandError>) {
+        *self.ending.lock() = Some(Ending::of(&self.context, outcome));
+    }
+
+    pub fn write_events(&self) {
+        let Some(ending) = self.ending.lock().take() else { return };
+        self.write_nested_events(ending);
+        uninterrupted(|| self.before.record(&self.context, ending));
+    }
+
+    fn write_nested_events(&self, ending: Ending) {
+        let Some(nested) = self.nested.lock().take() else { return };
+        let NestedCommand { command, request, before } = &*nested;
+        let context = AuditContext { command, request, ..self.context };
+        uninterrupted(|| before.record(&context, ending));
+    }
+}
+
+impl Drop for AuditedCommand<'_> {
+    fn drop(&mut self) {
+        self.write_events();
+    }
+}
+
+#[derive(Clone, Copy)]
+struct Ending {
+    error: Option<Code>,
+    /// Whether a change that the command has proposed may be applied later.
+    may_be_pending: bool,
+}
+
+impl Ending {
+    const DISCONNECTED: Ending =
+        Ending { error: Some(Code::ClientDisconnect), may_be_pending: true };
+
+    fn of(context: &AuditContext<'_>, outcome: Result<&Reply, &CommandError>) -> Ending {
+        let is_unacknowledged = match outcome {
+            Ok(reply) => reply.write_concern_error.is_some(),
+            Err(error) => ends_command(error) || attached_write_concern_error(error).is_some(),
+        };
+        let is_interrupted = is_unacknowledged || context.operation.check().is_err();
+        let may_be_pending = is_interrupted && context.is_authorized();
+        Ending { error: outcome.err().map(CommandError::code), may_be_pending }
+    }
+}
+
+impl BeforeCommand {
+    fn capture(context: &AuditContext<'_>) -> BeforeCommand {
+        let audit = context.command.audit;
         let users = if audit == Audit::Logout { users(context) } else { Vec::new() };
         let replica_set_config = replica_set_config(context);
         let replaced = (audit == Audit::ReplaceDatabases)
             .then(|| context.security.groups.of(context.request.database()).documents.catalog());
 
         let catalog_recorder = CatalogRecorder::default();
-        let before =
-            Box::new(BeforeCommand { catalog_recorder, replaced, replica_set_config, users });
-        Some(AuditedCommand { context: *context, before: Some(before) })
+        BeforeCommand { catalog_recorder, replaced, replica_set_config, users }
     }
 
-    /// Runs one step of a command that may be audited, and observes its catalog changes.
-    #[inline]
-    pub fn observe<T>(audited: Option<&AuditedCommand<'_>>, step: impl FnOnce() -> T) -> T {
-        match audited.and_then(|audited| audited.before.as_ref()) {
-            Some(before) => before.catalog_recorder.record(step),
-            None => step(),
-        }
-    }
-
-    /// Writes the audit events of the finished command.
-    pub fn end(mut self, outcome: Result<&Reply, &CommandError>) {
-        let is_unacknowledged = match outcome {
-            Ok(reply) => reply.write_concern_error.is_some(),
-            Err(error) => ends_command(error) || attached_write_concern_error(error).is_some(),
-        };
-        let is_interrupted = is_unacknowledged || self.context.operation.check().is_err();
-        let may_be_pending = is_interrupted && self.context.is_authorized();
-        self.record_once(Ending { error: outcome.err(), may_be_pending });
-    }
-
-    fn record_once(&mut self, ending: Ending<'_>) {
-        if let Some(before) = self.before.take() {
-            uninterrupted(|| before.record(&self.context, ending));
-        }
-    }
-}
-
-impl Drop for AuditedCommand<'_> {
-    /// Audits a command whose client disconnected before it finished.
-    fn drop(&mut self) {
-        if self.before.is_some() {
-            let left = CommandError::new(Code::ClientDisconnect, "client disconnected");
-            self.record_once(Ending { error: Some(&left), may_be_pending: true });
-        }
-    }
-}
-
-#[derive(Clone, Copy)]
-struct Ending<'e> {
-    error: Option<&'e CommandError>,
-    /// Whether a change that the command has proposed may be applied later.
-    may_be_pending: bool,
-}
-
-impl BeforeCommand {
-    fn record(&self, context: &AuditContext<'_>, ending: Ending<'_>) {
+    fn record(&self, context: &AuditContext<'_>, ending: Ending) {
         let Ending { error, may_be_pending } = ending;
         let security = context.security;
-        let is_denied = error.is_some_and(|error| error.code() == Code::Unauthorized);
+        let is_denied = error == Some(Code::Unauthorized);
         let is_public = matches!(context.command.authorization, Authorization::Anyone);
         let is_allowed = error.is_none() && !is_public && security.parameters.audits_successes();
         if is_denied || is_allowed {
@@ -215,7 +264,7 @@ impl BeforeCommand {
         let may_have_changed = error.is_none() || may_be_pending || has_proposed;
         if records_failure || may_have_changed {
             let changes = self.changes(context, &proposed, ending).into_iter();
-            let outcome = |own| error.map_or(own, |error| error.code().number());
+            let outcome = |own| error.map_or(own, Code::number);
             let events = changes.map(|event| AuditEvent { result: outcome(event.result), ..event });
             security.audit_all(Some(context.client), events);
         }
@@ -225,7 +274,7 @@ impl BeforeCommand {
         &self,
         context: &AuditContext<'_>,
         proposed: &ProposedChanges,
-        ending: Ending<'_>,
+        ending: Ending,
     ) -> Vec<AuditEvent> {
         let may_be_pending = ending.may_be_pending;
         let body = context.request.body();
@@ -268,13 +317,7 @@ impl BeforeCommand {
                 vec![AuditEvent { kind: "dropCollection", param: doc! { "ns": ns }, result }]
             }
             Audit::DropDatabase => one("dropDatabase", doc! { "ns": database }),
-            // Thousands of waiting commands can fail together without having done any work, so each gets one event.
-            Audit::DropIndexes => match body.get("index") {
-                Some(names @ RawValue::Array(_)) if ending.error.is_some() => {
-                    one("dropIndex", doc! { "ns": ns, "indexName": context.copy(names) })
-                }
-                _ => dropped_indexes(ns, body),
-            },
+            Audit::DropIndexes => dropped_indexes(ns, body),
             Audit::RenameCollection => {
                 let mut param = doc! { "old": context.copy(context.target()) };
                 param.extend(body.get("to").map(|to| ("new".to_owned(), context.copy(to))));
@@ -452,7 +495,7 @@ fn created_index(
     ns: &str,
     spec: RawDoc<'_>,
     context: &AuditContext<'_>,
-    ending: Ending<'_>,
+    ending: Ending,
 ) -> AuditEvent {
     let state = match ending.error {
         None => "IndexBuildSucceeded",

@@ -19,6 +19,7 @@ use quire_request::client::Client;
 use quire_tasks::block_until;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 const TENANT_BYTES_MAX: usize = 256 << 10;
@@ -29,6 +30,7 @@ pub struct AuditQueue {
     sink: Arc<dyn AuditSink>,
     /// `None` on a server that keeps everything in memory.
     spill: Option<Arc<dyn SpillStore>>,
+    is_spill_failing: AtomicBool,
     state: Mutex<State>,
     filled: Signal,
     drained: Signal,
@@ -94,6 +96,7 @@ impl AuditQueue {
         AuditQueue {
             sink,
             spill,
+            is_spill_failing: AtomicBool::new(false),
             state: Mutex::default(),
             filled: Signal::default(),
             drained: Signal::default(),
@@ -133,9 +136,20 @@ impl AuditQueue {
             file.append(&encoded)?;
             Ok(file)
         });
+        let was_failing = self.is_spill_failing.swap(written.is_err(), Ordering::Relaxed);
         match written {
             Ok(file) => BatchContent::Spilled(Mutex::new(file)),
-            Err(_) => BatchContent::InMemory(encoded),
+            Err(error) => {
+                if !was_failing {
+                    tracing::warn!(
+                        target: "CONTROL",
+                        id = 7_148_405,
+                        error = error.message(),
+                        "Failed to spill audit events; they stay in memory until the console accepts them"
+                    );
+                }
+                BatchContent::InMemory(encoded)
+            }
         }
     }
 
@@ -169,6 +183,16 @@ impl AuditQueue {
         let is_written =
             |state: &State| state.backlogs.values().all(|backlog| backlog.has_written(batch));
         block_until(self.wait_until(&self.drained, is_written), Some(timeout)).is_some()
+    }
+
+    /// Like [`AuditQueue::flush`], but gives up only if the sink makes no progress for `timeout`.
+    pub fn drain(&self, timeout: Duration) {
+        loop {
+            let rounds = self.drained.generation();
+            if self.flush(timeout) || self.drained.generation() == rounds {
+                return;
+            }
+        }
     }
 
     /// Blocks until there are records, and gives each tenant one turn. Only one thread may call this.
@@ -286,6 +310,8 @@ mod tests {
         assert!(!is_ready(&mut waiting));
         assert!(is_ready(queue.wait_for_records_of(&other)));
         assert!(!queue.flush(Duration::ZERO));
+        // This gives up, because no thread is writing.
+        queue.drain(Duration::ZERO);
 
         queue.write_round();
         assert_eq!(*lines.0.lock(), "first second");
