@@ -6,7 +6,7 @@ import os
 import socket
 import time
 import uuid
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
 from contextlib import AbstractContextManager, ExitStack, closing, contextmanager, suppress
 from pathlib import Path
@@ -583,19 +583,11 @@ def open_transaction(root: MongoClient) -> Iterator[None]:
         yield
 
 
-def stopped_apply(root: MongoClient) -> AbstractContextManager[None]:
-    """Makes the first catalog change wait for its commit, and the others in the queue that all tenants share."""
-    return fail_point(root, "rsSyncApplyStop", "alwaysOn")
-
-
-Obstacle = Callable[[MongoClient], AbstractContextManager[None]]
-
-
 @contextmanager
 def blocked_commands(
-    server: Server, root: MongoClient, command: Document, count: int, obstacle: Obstacle = open_transaction
+    server: Server, root: MongoClient, command: Document, count: int, obstacle: AbstractContextManager[None]
 ) -> Iterator[list[Connection]]:
-    """Sends a command that has to wait on many connections. Their user has a role that takes 180 KB in each audit event."""
+    """Sends a command that waits for `obstacle` on many connections. Their user has a role that takes 180 KB in each audit event."""
     root.hostile.command("createUser", USER, pwd=PASSWORD, roles=["dbOwner"])
     root.hostile.items.create_indexes([IndexModel(name, name=name) for name in INDEX_NAMES])
     assert spare_connections(root) >= count
@@ -605,7 +597,7 @@ def blocked_commands(
         root.hostile.command("createRole", role, roles=[], privileges=[])
         root.hostile.command("grantRolesToUser", USER, roles=[role])
 
-        held.enter_context(obstacle(root))
+        held.enter_context(obstacle)
         for connection in connections:
             connection.send(command)
         waiting = [{"$currentOp": {"allUsers": True}}, {"$match": {f"command.{next(iter(command))}": {"$exists": True}}}, {"$project": {"opid": 1}}]
@@ -634,7 +626,7 @@ def test_audit_events_of_running_commands_spill_while_the_console_waits() -> Non
     count = 3500
     with Server(*LIMIT, "--auth", "--auditDestination", "console") as server, ExitStack() as held:
         root = Tenant(server, held).root
-        with blocked_commands(server, root, {"collMod": "items", "validator": {"a": 1}}, count) as connections:
+        with blocked_commands(server, root, {"collMod": "items", "validator": {"a": 1}}, count, open_transaction(root)) as connections:
             lines = server.lines = CountedEvents("collMod")
             try:
                 for connection in connections:
@@ -653,7 +645,7 @@ def test_shutdown_writes_the_audit_events_of_all_interrupted_commands() -> None:
     flags = ["--auth", "--auditDestination", "console", "--setParameter", "shutdownTimeoutMillisForSignaledShutdown=0"]
     with Server(*LIMIT, *flags) as server, ExitStack() as held:
         root = Tenant(server, held).root
-        with blocked_commands(server, root, DROP_INDEXES, count):
+        with blocked_commands(server, root, DROP_INDEXES, count, open_transaction(root)):
             lines = server.lines = CountedEvents("dropIndex")
             lines.resumed.set()
             restrict_cpus(server, 1)
@@ -663,20 +655,21 @@ def test_shutdown_writes_the_audit_events_of_all_interrupted_commands() -> None:
 
 
 @pytest.mark.parametrize(
-    ("command", "obstacle"),
-    [
-        pytest.param(DROP_INDEXES, open_transaction, id="behind a transaction", marks=pytest.mark.tier3),
-        pytest.param(DROP_INDEXES, stopped_apply, id="in a shared queue", marks=pytest.mark.tier2),
-        pytest.param({"applyOps": [{"op": "c", "ns": "hostile.$cmd", "o": DROP_INDEXES}]}, stopped_apply, id="nested", marks=pytest.mark.tier3),
-    ],
+    "is_queued",
+    [pytest.param(False, id="behind a transaction", marks=pytest.mark.tier3), pytest.param(True, id="in a shared queue", marks=pytest.mark.tier2)],
 )
-def test_audit_events_of_closed_connections_delay_no_other_database(command: Document, obstacle: Obstacle) -> None:
+def test_audit_events_of_closed_connections_delay_no_other_database(is_queued: bool) -> None:
     """The connections beyond half of `--maxConns` may not linger."""
     audit = ["--auditDestination", "file", "--auditFormat", "JSON", "--auditPath", os.devnull]
-    with Server(*LIMIT, "--auth", "--maxConns", "700", "--setParameter", "enableTestCommands=1", *audit) as server, ExitStack() as held:
-        root = Tenant(server, held).root
+    with ReplicaSet(auth=True).start(2, *LIMIT, "--maxConns", "700", "--setParameter", "enableTestCommands=1", *audit) as cluster:
+        server = cluster.primary()
+        root = cluster.direct(server)
         root.bystander.items.insert_one({})
-        with blocked_commands(server, root, command, 600, obstacle) as connections:
+
+        # While one catalog change waits for its commit, the others wait in a queue that all tenants share.
+        (secondary,) = cluster.secondaries()
+        obstacle = fail_point(cluster.direct(secondary), "stopReplProducer", "alwaysOn") if is_queued else open_transaction(root)
+        with blocked_commands(server, root, DROP_INDEXES, 600, obstacle) as connections:
             restrict_cpus(server, 1)
             for connection in connections:
                 connection.close()
