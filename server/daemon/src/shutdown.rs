@@ -5,7 +5,7 @@ use quire_compat::emulated_version::Behaviour;
 use quire_config::exit::ABRUPT;
 use quire_process::exit::FatalError;
 use quire_process::shutdown::Shutdown;
-use quire_request::operations::{Operations, Stop};
+use quire_request::operations::Stop;
 use quire_server_state::Server;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -85,7 +85,7 @@ pub(crate) async fn shut_down(
         replication.links.close().await;
     }
     if server.security().audit_log().is_some() {
-        end_operations(server.operations()).await;
+        close_connections(server).await;
     }
     tracing::info!(
         target: "CONTROL",
@@ -97,22 +97,30 @@ pub(crate) async fn shut_down(
     Ok(())
 }
 
-/// Interrupts the running operations, and waits until they have written their audit events. Call it when no more
-/// changes can be applied, because it does not wait for later operations.
-async fn end_operations(operations: &Operations) {
-    let mut remaining = Vec::new();
-    for operation in operations.list() {
-        operation.stop(Stop::ShuttingDown);
-        remaining.push(operation.id);
-    }
+/// Closes all connections, and waits until their commands have written their audit events.
+async fn close_connections(server: &Server) {
+    let mut fewest_running = usize::MAX;
+    let mut last_progress = Instant::now();
 
-    let mut last_end = Instant::now();
-    while !remaining.is_empty() && last_end.elapsed() < OPERATION_END_TIMEOUT {
+    while last_progress.elapsed() < OPERATION_END_TIMEOUT {
+        // The HTTP port can still open connections.
+        server.host().close_connections(&|_| true);
         tokio::time::sleep(POLL_INTERVAL).await;
-        let count = remaining.len();
-        remaining.retain(|id| operations.find(*id).is_some());
-        if remaining.len() < count {
-            last_end = Instant::now();
+
+        let running = server.operations().count();
+        if running == 0 {
+            return;
+        }
+        if running < fewest_running {
+            fewest_running = running;
+            last_progress = Instant::now();
         }
     }
+
+    tracing::warn!(
+        target: "CONTROL",
+        id = 7_148_407,
+        operations = fewest_running,
+        "Exiting although interrupted operations have not ended; their audit events may be lost"
+    );
 }

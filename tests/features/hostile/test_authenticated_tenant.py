@@ -608,8 +608,9 @@ def blocked_commands(
 class CountedEvents(PausedLines):
     """Counts the events of one type instead of keeping them."""
 
-    def __init__(self, action_type: str) -> None:
+    def __init__(self, action_type: str, seconds_per_event: float = 0) -> None:
         super().__init__()
+        self._seconds_per_event = seconds_per_event
         self._prefix = f'{{"atype":"{action_type}"'
         self.events = 0
 
@@ -617,6 +618,7 @@ class CountedEvents(PausedLines):
         self.resumed.wait()
         if line.startswith(self._prefix):
             self.events += 1
+            time.sleep(self._seconds_per_event)
         else:
             super().append(line)
 
@@ -640,13 +642,13 @@ def test_audit_events_of_running_commands_spill_while_the_console_waits() -> Non
 
 
 @pytest.mark.tier3
-def test_shutdown_writes_the_audit_events_of_all_interrupted_commands() -> None:
-    count = 200
+@pytest.mark.parametrize(("count", "seconds_per_event"), [(3000, 0), (4, 0.05)], ids=["many commands", "slow reader"])
+def test_shutdown_writes_the_audit_events_of_all_interrupted_commands(count: int, seconds_per_event: float) -> None:
     flags = ["--auth", "--auditDestination", "console", "--setParameter", "shutdownTimeoutMillisForSignaledShutdown=0"]
     with Server(*LIMIT, *flags) as server, ExitStack() as held:
         root = Tenant(server, held).root
         with blocked_commands(server, root, DROP_INDEXES, count, open_transaction(root)):
-            lines = server.lines = CountedEvents("dropIndex")
+            lines = server.lines = CountedEvents("dropIndex", seconds_per_event)
             lines.resumed.set()
             restrict_cpus(server, 1)
             assert server.stop(timeout=REPLY_TIMEOUT_SECONDS) == 0
@@ -661,7 +663,7 @@ def test_shutdown_writes_the_audit_events_of_all_interrupted_commands() -> None:
 def test_audit_events_of_closed_connections_delay_no_other_database(is_queued: bool) -> None:
     """The connections beyond half of `--maxConns` may not linger."""
     audit = ["--auditDestination", "file", "--auditFormat", "JSON", "--auditPath", os.devnull]
-    with ReplicaSet(auth=True).start(2, *LIMIT, "--maxConns", "700", "--setParameter", "enableTestCommands=1", *audit) as cluster:
+    with ReplicaSet(auth=True).start(2, *LIMIT, "--maxConns", "2100", "--setParameter", "enableTestCommands=1", *audit) as cluster:
         server = cluster.primary()
         root = cluster.direct(server)
         root.bystander.items.insert_one({})
@@ -669,7 +671,7 @@ def test_audit_events_of_closed_connections_delay_no_other_database(is_queued: b
         # While one catalog change waits for its commit, the others wait in a queue that all tenants share.
         (secondary,) = cluster.secondaries()
         obstacle = fail_point(cluster.direct(secondary), "stopReplProducer", "alwaysOn") if is_queued else open_transaction(root)
-        with blocked_commands(server, root, DROP_INDEXES, 600, obstacle) as connections:
+        with blocked_commands(server, root, DROP_INDEXES, 2000, obstacle) as connections:
             restrict_cpus(server, 1)
             for connection in connections:
                 connection.close()

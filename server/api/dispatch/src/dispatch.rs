@@ -11,7 +11,6 @@ use quire_compat::{emulated_version, stable_api};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::COLLECTION_SCAN;
 use quire_execution::wait::{Either, race, yield_now};
-use quire_execution::writes::ends_command;
 use quire_failpoints::{CommandOutcome, FailCommand};
 use quire_privileges::EXTERNAL;
 use quire_protocol::Request;
@@ -159,14 +158,8 @@ async fn respond(
     if let Some(audited) = &audited {
         audited.note_outcome(outcome.as_ref());
     }
-
-    // Other outcomes must not wait here, because they can be large and have no reservation yet.
-    if has_started && outcome.as_ref().is_err_and(ends_command) {
-        wait_for_next_step(client).await;
-    }
-    if let Some(audited) = &audited {
-        audited.write_events();
-    }
+    let has_failed = !outcome.as_ref().is_ok_and(|reply| reply.write_concern_error.is_none())
+        || operation.check().is_err();
 
     // An error can be as large as a result, so the finished reply is what counts against the budget.
     let trailer = Trailer::new(&context, command);
@@ -182,6 +175,13 @@ async fn respond(
     }
 
     let took = operation.duration();
+    if has_started && has_failed {
+        wait_for_next_step(&context).await;
+    }
+    if let Some(audited) = &audited {
+        audited.write_events();
+    }
+
     legacy::record_outcome(server, client, command, answer.body.as_raw());
     let reply_bytes = answer.body.as_bytes().len();
     let finished = FinishedCommand { command, took, error: error.as_ref(), reply_bytes };
@@ -193,18 +193,24 @@ async fn respond(
 async fn execute_until_hang_up(run: Handler, context: &Context<'_>) -> Result<Reply> {
     let execution = pin!(execute(run, context));
     match race(context.client.hang_up_requested(), execution).await {
-        Either::First(()) => Err(CommandError::new(Code::ClientDisconnect, "client disconnected")),
+        Either::First(()) => {
+            context.operation.check()?;
+            Err(CommandError::new(Code::ClientDisconnect, "client disconnected"))
+        }
         Either::Second(outcome) => outcome,
     }
 }
 
-/// Thousands of commands can be interrupted together in a shared queue, whose wake-ups bypass admission control.
-/// They therefore report the interruption in a later step.
-async fn wait_for_next_step(client: &Client) {
+/// Ends the step in which a command has failed. That step may have bypassed the queue of the command's tenant, and
+/// thousands of commands can fail together.
+async fn wait_for_next_step(context: &Context<'_>) {
+    if context.audited.is_some() {
+        context.operation.give_up_priority();
+    }
     yield_now().await;
 
     // A connection that notices a disconnect polls its command again in the same step.
-    if client.must_hang_up() {
+    if context.client.must_hang_up() {
         yield_now().await;
     }
 }

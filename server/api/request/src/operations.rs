@@ -86,6 +86,8 @@ pub struct Operation {
     is_executed: AtomicBool,
     /// Set when the command has ended, and the operation only reports it.
     is_reporting: AtomicBool,
+    /// See [`Operation::give_up_priority`].
+    has_given_up_priority: AtomicBool,
     /// Set when the operation leaves the registry.
     is_finished: AtomicBool,
     /// How many more of the allocator's checks succeed. Only a fail point limits them.
@@ -160,6 +162,7 @@ impl Operation {
             survives_step_down: AtomicBool::new(false),
             is_executed: AtomicBool::new(false),
             is_reporting: AtomicBool::new(false),
+            has_given_up_priority: AtomicBool::new(false),
             is_finished: AtomicBool::new(false),
             allocation_checks_left: AtomicU64::new(u64::MAX),
             is_refused_thread: AtomicBool::new(false),

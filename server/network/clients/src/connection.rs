@@ -698,12 +698,12 @@ impl<S: Socket> ServedConnection<S> {
             reason = abandoned, if watches => reason,
         };
 
-        // Dropping the command writes its audit events, which needs a turn. Its execution must end first, or it
-        // could hold a permit of a shared queue while it waits.
+        // Dropping the command writes its audit events, which needs an ordinary turn. Its execution must end in an
+        // earlier step, or it could hold a permit of a shared queue while it waits.
         if client.has_running_operation() {
             client.request_hang_up();
             let _ = poll_fn(|cx| Poll::Ready(Pin::new(&mut work).poll(cx))).await;
-            WORKERS.continue_for(client, || client.last_tenant()).await;
+            tokio::task::yield_now().await;
         }
         Err(reason)
     }

@@ -13,8 +13,14 @@ use quire_security::audit::{AuditFormat, AuditLog, AuditQueue, AuditSink};
 use quire_tasks::run_essential_blocking;
 use std::io::{self, Write};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
+use std::time::Duration;
+
+/// A record can have many megabytes, so the console's progress is counted in smaller parts.
+const CONSOLE_PART_BYTES: usize = 16 << 10;
+
+static CONSOLE_PARTS_WRITTEN: AtomicU64 = AtomicU64::new(0);
 
 /// Opens the configured audit log, if any. The console also needs [`start_console`].
 pub fn open(settings: &Settings) -> Result<Option<AuditLog>, FatalError> {
@@ -55,6 +61,34 @@ pub fn start_console(queue: Arc<AuditQueue>, logging: &Logging) -> io::Result<()
     Ok(())
 }
 
+/// Waits until the queue has been written, unless the console accepts nothing for `timeout`.
+pub(crate) fn drain_console(queue: &AuditQueue, timeout: Duration) {
+    loop {
+        let parts = CONSOLE_PARTS_WRITTEN.load(Ordering::Relaxed);
+        if queue.flush(timeout) {
+            return;
+        }
+        if CONSOLE_PARTS_WRITTEN.load(Ordering::Relaxed) == parts {
+            break;
+        }
+    }
+
+    tracing::warn!(
+        target: "CONTROL",
+        id = 7_148_406,
+        "Exiting although the console has not accepted all audit events; the rest are lost"
+    );
+}
+
+fn write_to_console(record: &[u8]) -> io::Result<()> {
+    let mut console = io::stdout().lock();
+    for part in record.chunks(CONSOLE_PART_BYTES) {
+        console.write_all(part)?;
+        CONSOLE_PARTS_WRITTEN.fetch_add(1, Ordering::Relaxed);
+    }
+    Ok(())
+}
+
 enum AuditOutput {
     Console,
     File(Mutex<LogFile>),
@@ -68,7 +102,7 @@ struct AuditFile {
 impl AuditSink for AuditFile {
     fn write(&self, record: &[u8]) {
         let written = match &self.output {
-            AuditOutput::Console => io::stdout().write_all(record),
+            AuditOutput::Console => write_to_console(record),
             AuditOutput::File(file) => file.lock().write(record),
         };
         let was_failing = self.is_failing.swap(written.is_err(), Ordering::Relaxed);

@@ -131,7 +131,7 @@ impl Logging {
     /// Like [`Logging::flush`], but first waits for the audit console for as long as its reader makes progress.
     pub fn finish(&self, timeout: Duration) {
         if let Some(queue) = self.audit_queue.get() {
-            queue.drain(timeout);
+            audit_file::drain_console(queue, timeout);
         }
         self.queue.flush(timeout);
     }

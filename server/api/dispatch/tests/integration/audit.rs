@@ -4,6 +4,7 @@ use quire_bson::{Binary, BinarySubtype, Bson, Document, doc};
 use quire_in_process::{Rig, lsid, request};
 use quire_request::operations::Stop;
 use std::task::{Context, Waker};
+use std::time::Duration;
 
 fn audited(rig: &Rig) -> Vec<(String, Document, i32)> {
     let records = std::mem::take(&mut *rig.host.audited.lock());
@@ -232,6 +233,7 @@ fn events_after(command: &Document, interruptions: &[fn(&Rig)]) -> Vec<(String, 
     for interrupt in interruptions {
         interrupt(&rig);
         assert!(running.as_mut().poll(&mut cx).is_pending());
+        assert!(!rig.client.has_cancelled_operation(), "the next step must have no priority");
     }
     assert_eq!(audited(&rig), []);
 
@@ -243,6 +245,7 @@ fn events_after(command: &Document, interruptions: &[fn(&Rig)]) -> Vec<(String, 
 fn interrupted_command_writes_its_events_in_a_later_step() {
     let hang_up = |rig: &Rig| rig.client.request_hang_up();
     let kill = |rig: &Rig| rig.server.operations().stop_all(Stop::Killed);
+    let evict = |rig: &Rig| rig.server.operations().list()[0].evict();
     let dropped = |code| [("dropCollection".to_owned(), doc! {"ns": "db.c"}, code)];
 
     let drop = doc! {"drop": "c"};
@@ -251,7 +254,12 @@ fn interrupted_command_writes_its_events_in_a_later_step() {
         assert_eq!(events_after(command, &[hang_up]), dropped(279));
         assert_eq!(events_after(command, &[kill]), dropped(11601));
         assert_eq!(events_after(command, &[kill, hang_up]), dropped(11601));
+        assert_eq!(events_after(command, &[evict]), dropped(462));
     }
+
+    let impatient = doc! {"drop": "c", "writeConcern": {"w": "majority", "wtimeout": 500}};
+    let expire = |_: &Rig| std::thread::sleep(Duration::from_secs(1));
+    assert_eq!(events_after(&impatient, &[expire]), dropped(64));
 }
 
 #[test]

@@ -76,6 +76,13 @@ impl Operation {
         }
     }
 
+    /// Makes the operation wait behind its tenant's other requests, even if the memory limit cancels it. Call it
+    /// once the execution has freed its memory.
+    pub fn give_up_priority(&self) {
+        self.has_given_up_priority.store(true, Ordering::Relaxed);
+        self.client.note_cancelled_operation(false);
+    }
+
     /// Enforces the memory limit after this operation has allocated. Fails if it must stop.
     pub(super) fn check_growth(&self) -> Result<()> {
         let Some(budget) = &self.memory else { return Ok(()) };
@@ -150,7 +157,7 @@ impl MemoryConsumer for Operation {
                 "Cancelled an operation to stay within the memory limit"
             );
         }
-        self.client.note_cancelled_operation(true);
+        self.client.note_cancelled_operation(!self.has_given_up_priority.load(Ordering::Relaxed));
         self.stop(Stop::OutOfMemory);
     }
 }

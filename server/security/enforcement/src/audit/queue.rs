@@ -185,16 +185,6 @@ impl AuditQueue {
         block_until(self.wait_until(&self.drained, is_written), Some(timeout)).is_some()
     }
 
-    /// Like [`AuditQueue::flush`], but gives up only if the sink makes no progress for `timeout`.
-    pub fn drain(&self, timeout: Duration) {
-        loop {
-            let rounds = self.drained.generation();
-            if self.flush(timeout) || self.drained.generation() == rounds {
-                return;
-            }
-        }
-    }
-
     /// Blocks until there are records, and gives each tenant one turn. Only one thread may call this.
     pub fn write_round(&self) {
         block_until(self.wait_until(&self.filled, |state| !state.backlogs.is_empty()), None);
@@ -310,8 +300,6 @@ mod tests {
         assert!(!is_ready(&mut waiting));
         assert!(is_ready(queue.wait_for_records_of(&other)));
         assert!(!queue.flush(Duration::ZERO));
-        // This gives up, because no thread is writing.
-        queue.drain(Duration::ZERO);
 
         queue.write_round();
         assert_eq!(*lines.0.lock(), "first second");

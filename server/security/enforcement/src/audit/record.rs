@@ -10,22 +10,26 @@ use std::net::SocketAddr;
 /// Bounds the list of roles in a record, which is built outside the limits of an operation.
 const ROLES_BYTES_MAX: usize = 32 << 10;
 
-/// A `bulkWrite` can have 100,000 records, so those after the first few have a lower bound.
-const FIRST_RECORDS: usize = 256;
+/// A command can have thousands of records. Once they have listed this much, each further one has a lower bound.
+const COMMAND_ROLES_BYTES: usize = 128 << 10;
 const LATER_ROLES_BYTES_MAX: usize = 512;
 
 /// The encoded size of a listed role, without its names.
 const ROLE_OVERHEAD_BYTES: usize = 24;
 
-/// Returns the first of the roles, as many as fit into `bytes_max`.
-fn role_documents(roles: &[RoleName], bytes_max: usize) -> Vec<Document> {
+/// Returns the first of the roles, as many as fit into one record. `listed_bytes` counts those of the whole command.
+fn role_documents(roles: &[RoleName], listed_bytes: &mut usize) -> Vec<Document> {
+    let allowed_bytes =
+        if *listed_bytes < COMMAND_ROLES_BYTES { ROLES_BYTES_MAX } else { LATER_ROLES_BYTES_MAX };
+    let bytes_max = *listed_bytes + allowed_bytes;
+
     let mut documents = Vec::new();
-    let mut bytes = 0;
     for role in roles {
-        bytes += ROLE_OVERHEAD_BYTES + role.role.len() + role.database.len();
-        if bytes > bytes_max {
+        let bytes = ROLE_OVERHEAD_BYTES + role.role.len() + role.database.len();
+        if *listed_bytes + bytes > bytes_max {
             break;
         }
+        *listed_bytes += bytes;
         documents.push(doc! { "role": &role.role, "db": &role.database });
     }
     documents
@@ -44,7 +48,7 @@ struct RecordOrigin<'a> {
 }
 
 impl RecordOrigin<'_> {
-    fn record(self, event: AuditEvent, roles_bytes_max: usize) -> Document {
+    fn record(self, event: AuditEvent, listed_role_bytes: &mut usize) -> Document {
         let RecordOrigin { client, connection, time } = self;
         let end = |address: fn(&Client) -> Option<SocketAddr>| match client {
             None => doc! { "isSystemUser": true },
@@ -58,7 +62,7 @@ impl RecordOrigin<'_> {
         let user = client.and_then(|client| client.login.current());
         let users: Vec<Document> = user.iter().map(|user| user_document(&user.name)).collect();
         let rights = user.map(|user| user.cached_rights()).unwrap_or_default();
-        let roles = role_documents(&rights.roles, roles_bytes_max);
+        let roles = role_documents(&rights.roles, listed_role_bytes);
         let omitted_roles = rights.roles.len() - roles.len();
 
         let mut record = doc! {
@@ -96,11 +100,9 @@ impl SecurityState {
         let connection = self.connection_uuid(client.map_or(0, |client| client.id));
         let time = DateTime::from_millis(self.host.now_millis());
 
-        let records = events.into_iter().enumerate().map(|(number, event)| {
-            let roles_bytes_max =
-                if number < FIRST_RECORDS { ROLES_BYTES_MAX } else { LATER_ROLES_BYTES_MAX };
-            RecordOrigin { client, connection, time }.record(event, roles_bytes_max)
-        });
+        let origin = RecordOrigin { client, connection, time };
+        let mut listed_role_bytes = 0;
+        let records = events.into_iter().map(|event| origin.record(event, &mut listed_role_bytes));
         uninterrupted(|| log.write(client, records, &connection));
     }
 
@@ -114,5 +116,21 @@ impl SecurityState {
         uuid[6] = (uuid[6] & 0x0f) | 0x80;
         uuid[8] = (uuid[8] & 0x3f) | 0x80;
         uuid
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::role_documents;
+    use quire_privileges::RoleName;
+
+    #[test]
+    fn long_role_is_listed_in_only_the_first_records_of_a_command() {
+        let role = |length| RoleName { role: "r".repeat(length), database: "db".to_owned() };
+        let roles = [role(10), role(30_000), role(30_000)];
+
+        let mut listed_bytes = 0;
+        let counts = [(); 7].map(|()| role_documents(&roles, &mut listed_bytes).len());
+        assert_eq!(counts, [2, 2, 2, 2, 2, 1, 1]);
     }
 }
