@@ -38,6 +38,10 @@ use std::pin::pin;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
+/// A failed command with a larger reply does not wait for another step, because thousands of them could fill the
+/// memory. The reply to an interruption is smaller.
+const WAITING_REPLY_BYTES_MAX: usize = 4 << 10;
+
 pub enum Response {
     Answer(FinishedReply),
     /// Close the connection without a reply.
@@ -175,7 +179,8 @@ async fn respond(
     }
 
     let took = operation.duration();
-    if has_started && has_failed {
+    let reply_bytes = answer.body.as_bytes().len();
+    if has_started && has_failed && reply_bytes <= WAITING_REPLY_BYTES_MAX {
         wait_for_next_step(&context).await;
     }
     if let Some(audited) = &audited {
@@ -183,7 +188,6 @@ async fn respond(
     }
 
     legacy::record_outcome(server, client, command, answer.body.as_raw());
-    let reply_bytes = answer.body.as_bytes().len();
     let finished = FinishedCommand { command, took, error: error.as_ref(), reply_bytes };
     race(record_finished(&context, &finished), client.hang_up_requested()).await;
     Ok(if operation.hangs_up() { Response::HangUp } else { Response::Answer(answer) })

@@ -263,6 +263,19 @@ fn interrupted_command_writes_its_events_in_a_later_step() {
 }
 
 #[test]
+fn large_error_is_not_held_for_a_later_step() {
+    let rig = Rig::with_audit_log(None).with_documents([doc! {"_id": 1}]);
+    let fails_in_one_step = |name_bytes| {
+        let request = request("db", doc! {"find": "c", "x".repeat(name_bytes): 1}, &[]);
+        let mut running = Box::pin(quire_dispatch::run(&rig.server, &rig.client, &request));
+        running.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_ready()
+    };
+
+    assert!(!fails_in_one_step(10));
+    assert!(fails_in_one_step(10_000));
+}
+
+#[test]
 fn audits_the_request_if_its_change_may_be_pending() {
     let rig = Rig::with_audit_log(None).with_test_commands();
     let interrupted = |database: &str, command: Document| {
