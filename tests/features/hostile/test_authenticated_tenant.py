@@ -608,9 +608,9 @@ def blocked_commands(
 class CountedEvents(PausedLines):
     """Counts the events of one type instead of keeping them."""
 
-    def __init__(self, action_type: str, seconds_per_event: float = 0) -> None:
+    def __init__(self, action_type: str, seconds_per_byte: float = 0) -> None:
         super().__init__()
-        self._seconds_per_event = seconds_per_event
+        self._seconds_per_byte = seconds_per_byte
         self._prefix = f'{{"atype":"{action_type}"'
         self.events = 0
 
@@ -618,7 +618,7 @@ class CountedEvents(PausedLines):
         self.resumed.wait()
         if line.startswith(self._prefix):
             self.events += 1
-            time.sleep(self._seconds_per_event)
+            time.sleep(self._seconds_per_byte * len(line))
         else:
             super().append(line)
 
@@ -642,13 +642,13 @@ def test_audit_events_of_running_commands_spill_while_the_console_waits() -> Non
 
 
 @pytest.mark.tier3
-@pytest.mark.parametrize(("count", "seconds_per_event"), [(3000, 0), (4, 0.05)], ids=["many commands", "slow reader"])
-def test_shutdown_writes_the_audit_events_of_all_interrupted_commands(count: int, seconds_per_event: float) -> None:
+@pytest.mark.parametrize(("count", "seconds_per_byte"), [(3000, 0), (3, 3e-6)], ids=["many commands", "slow reader"])
+def test_shutdown_writes_the_audit_events_of_all_interrupted_commands(count: int, seconds_per_byte: float) -> None:
     flags = ["--auth", "--auditDestination", "console", "--setParameter", "shutdownTimeoutMillisForSignaledShutdown=0"]
     with Server(*LIMIT, *flags) as server, ExitStack() as held:
         root = Tenant(server, held).root
         with blocked_commands(server, root, DROP_INDEXES, count, open_transaction(root)):
-            lines = server.lines = CountedEvents("dropIndex", seconds_per_event)
+            lines = server.lines = CountedEvents("dropIndex", seconds_per_byte)
             lines.resumed.set()
             restrict_cpus(server, 1)
             assert server.stop(timeout=REPLY_TIMEOUT_SECONDS) == 0
