@@ -6,6 +6,7 @@ use quire_config::exit::ABRUPT;
 use quire_process::exit::FatalError;
 use quire_process::shutdown::Shutdown;
 use quire_request::operations::Stop;
+use quire_security::audit::AuditLog;
 use quire_server_state::Server;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -17,7 +18,7 @@ const STEP_DOWN_TIMEOUT: Duration = Duration::from_secs(10);
 /// rejects, but not always one whose connection or handshake fails.
 const HANDOVER_DRAIN: Duration = Duration::from_secs(1);
 
-/// If no interrupted operation ends for this long, the others are abandoned.
+/// If no interrupted operation ends or writes an audit event for this long, they are abandoned.
 const OPERATION_END_TIMEOUT: Duration = Duration::from_secs(2);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
@@ -84,8 +85,8 @@ pub(crate) async fn shut_down(
     if let Some(replication) = replication {
         replication.links.close().await;
     }
-    if server.security().audit_log().is_some() {
-        close_connections(server).await;
+    if let Some(audit_log) = server.security().audit_log() {
+        close_connections(server, audit_log).await;
     }
     tracing::info!(
         target: "CONTROL",
@@ -98,8 +99,9 @@ pub(crate) async fn shut_down(
 }
 
 /// Closes all connections, and waits until their commands have written their audit events.
-async fn close_connections(server: &Server) {
+async fn close_connections(server: &Server, audit_log: &AuditLog) {
     let mut fewest_running = usize::MAX;
+    let mut seen_records = audit_log.records_built();
     let mut last_progress = Instant::now();
 
     while last_progress.elapsed() < OPERATION_END_TIMEOUT {
@@ -111,8 +113,11 @@ async fn close_connections(server: &Server) {
         if running == 0 {
             return;
         }
-        if running < fewest_running {
-            fewest_running = running;
+
+        let records = audit_log.records_built();
+        if running < fewest_running || records > seen_records {
+            fewest_running = fewest_running.min(running);
+            seen_records = records;
             last_progress = Instant::now();
         }
     }

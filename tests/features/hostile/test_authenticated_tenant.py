@@ -656,6 +656,33 @@ def test_shutdown_writes_the_audit_events_of_all_interrupted_commands(count: int
         assert lines.events == count * len(INDEX_NAMES)
 
 
+@pytest.mark.tier3
+def test_shutdown_waits_for_commands_that_write_to_a_slow_file_together(tmp_path: Path) -> None:
+    """Each command runs on a script thread, so none ends before most of the events have been written."""
+    count = 6
+    pipe = tmp_path / "audit"
+    os.mkfifo(pipe)
+
+    def read_slowly() -> int:
+        events = 0
+        with pipe.open() as lines:
+            for line in lines:
+                events += line.startswith('{"atype":"dropIndex"')
+                time.sleep(2e-6 * len(line))
+        return events
+
+    audit = ["--auditDestination", "file", "--auditFormat", "JSON", "--auditPath", str(pipe)]
+    flags = ["--auth", *audit, "--setParameter", "shutdownTimeoutMillisForSignaledShutdown=0"]
+    with ThreadPoolExecutor() as threads, ExitStack() as held:
+        written = threads.submit(read_slowly)
+        server = held.enter_context(Server(*LIMIT, *flags))
+        root = Tenant(server, held).root
+        with blocked_commands(server, root, DROP_INDEXES | {"comment": {"$where": "1"}}, count, open_transaction(root)):
+            assert server.stop(timeout=REPLY_TIMEOUT_SECONDS) == 0
+
+        assert written.result() == count * len(INDEX_NAMES)
+
+
 @pytest.mark.parametrize(
     "is_queued",
     [pytest.param(False, id="behind a transaction", marks=pytest.mark.tier3), pytest.param(True, id="in a shared queue", marks=pytest.mark.tier2)],

@@ -180,16 +180,17 @@ async fn respond(
 
     let took = operation.duration();
     let reply_bytes = answer.body.as_bytes().len();
-    if has_started && has_failed && reply_bytes <= WAITING_REPLY_BYTES_MAX {
-        wait_for_next_step(&context).await;
-    }
     if let Some(audited) = &audited {
+        let may_wait = has_started && reply_bytes <= WAITING_REPLY_BYTES_MAX;
+        if has_failed && may_wait && audited.may_record_changes() {
+            wait_for_ordinary_turn(operation).await;
+        }
         audited.write_events();
     }
 
     legacy::record_outcome(server, client, command, answer.body.as_raw());
     let finished = FinishedCommand { command, took, error: error.as_ref(), reply_bytes };
-    race(record_finished(&context, &finished), client.hang_up_requested()).await;
+    race(client.hang_up_requested(), record_finished(&context, &finished)).await;
     Ok(if operation.hangs_up() { Response::HangUp } else { Response::Answer(answer) })
 }
 
@@ -207,14 +208,12 @@ async fn execute_until_hang_up(run: Handler, context: &Context<'_>) -> Result<Re
 
 /// Ends the step in which a command has failed. That step may have bypassed the queue of the command's tenant, and
 /// thousands of commands can fail together.
-async fn wait_for_next_step(context: &Context<'_>) {
-    if context.audited.is_some() {
-        context.operation.give_up_priority();
-    }
+async fn wait_for_ordinary_turn(operation: &Operation) {
+    operation.give_up_priority();
     yield_now().await;
 
     // A connection that notices a disconnect polls its command again in the same step.
-    if context.client.must_hang_up() {
+    if operation.client.must_hang_up() {
         yield_now().await;
     }
 }

@@ -698,11 +698,13 @@ impl<S: Socket> ServedConnection<S> {
             reason = abandoned, if watches => reason,
         };
 
-        // Dropping the command writes its audit events, which needs an ordinary turn. Its execution must end in an
-        // earlier step, or it could hold a permit of a shared queue while it waits.
+        // The execution ends at once, or it could hold a permit of a shared queue while the connection waits.
         if client.has_running_operation() {
             client.request_hang_up();
             let _ = poll_fn(|cx| Poll::Ready(Pin::new(&mut work).poll(cx))).await;
+        }
+        // Dropping a command that remains can write audit events, which needs an ordinary turn.
+        if client.has_running_operation() {
             tokio::task::yield_now().await;
         }
         Err(reason)

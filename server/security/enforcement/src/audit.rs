@@ -27,6 +27,7 @@ use quire_query::spill::SpillStore;
 use quire_request::client::Client;
 use quire_telemetry::profiling::ProfileFilter;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 /// The destination of audit records.
 pub trait AuditSink: Send + Sync {
@@ -60,6 +61,7 @@ pub struct AuditLog {
     filter: Option<ProfileFilter>,
     /// Without a queue, each request writes its own records.
     queue: Option<Arc<AuditQueue>>,
+    records_built: AtomicU64,
 }
 
 impl AuditLog {
@@ -76,7 +78,7 @@ impl AuditLog {
                 Some(ProfileFilter::parse(DocBuf::from(&condition).as_raw(), &Arc::default())?)
             }
         };
-        Ok(AuditLog { sink, format, filter, queue: None })
+        Ok(AuditLog { sink, format, filter, queue: None, records_built: AtomicU64::new(0) })
     }
 
     /// Sends all records through a queue, for a sink that can block. The caller must run its writer.
@@ -88,6 +90,12 @@ impl AuditLog {
         self.sink.rotate()
     }
 
+    /// Returns the number of records so far, including those that the filter has rejected. It shows that a command with
+    /// many records is making progress.
+    pub fn records_built(&self) -> u64 {
+        self.records_built.load(Ordering::Relaxed)
+    }
+
     /// Writes or queues those of one command's records that the filter selects.
     fn write(
         &self,
@@ -95,7 +103,10 @@ impl AuditLog {
         records: impl IntoIterator<Item = Document>,
         connection: &[u8],
     ) {
-        let selected = records.into_iter().filter(|record| self.selects(record));
+        let counted = records.into_iter().inspect(|_| {
+            self.records_built.fetch_add(1, Ordering::Relaxed);
+        });
+        let selected = counted.filter(|record| self.selects(record));
         let encoded = selected.map(|record| self.encode(record, connection));
         match &self.queue {
             Some(queue) => queue.push(client, encoded),

@@ -260,13 +260,18 @@ fn interrupted_command_writes_its_events_in_a_later_step() {
     let impatient = doc! {"drop": "c", "writeConcern": {"w": "majority", "wtimeout": 500}};
     let expire = |_: &Rig| std::thread::sleep(Duration::from_secs(1));
     assert_eq!(events_after(&impatient, &[expire]), dropped(64));
+
+    // This one is dropped before the nested failure has ended `applyOps`.
+    let mut impatient = nested;
+    impatient.insert("writeConcern", doc! {"w": "majority", "wtimeout": 500});
+    assert_eq!(events_after(&impatient, &[expire]), dropped(279));
 }
 
 #[test]
 fn large_error_is_not_held_for_a_later_step() {
     let rig = Rig::with_audit_log(None).with_documents([doc! {"_id": 1}]);
     let fails_in_one_step = |name_bytes| {
-        let request = request("db", doc! {"find": "c", "x".repeat(name_bytes): 1}, &[]);
+        let request = request("db", doc! {"drop": "c", "x".repeat(name_bytes): 1}, &[]);
         let mut running = Box::pin(quire_dispatch::run(&rig.server, &rig.client, &request));
         running.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_ready()
     };

@@ -16,6 +16,7 @@ use quire_bson::{
 };
 use quire_documents::{Catalog, Namespace};
 use quire_errors::{Code, CommandError, Result};
+use quire_execution::wait::yield_now;
 use quire_execution::writes::ends_command;
 use quire_execution::{CatalogRecorder, ProposedChanges};
 use quire_protocol::Request;
@@ -183,6 +184,13 @@ impl<'a> AuditedCommand<'a> {
         let mut execution = pin!(execution);
         let recorder = &nested.before.catalog_recorder;
         let outcome = poll_fn(|cx| recorder.record(|| execution.as_mut().poll(cx))).await;
+
+        // A failure can bypass admission control, so its events wait for another step. After an interruption, they
+        // are written with those of the outer command.
+        if outcome.is_err() {
+            yield_now().await;
+            self.context.operation.check()?;
+        }
         self.write_nested_events(Ending::of(&self.context, outcome.as_ref()));
         outcome
     }
@@ -190,6 +198,15 @@ impl<'a> AuditedCommand<'a> {
     /// Records how the command has ended, for the events that are written later.
     pub fn note_outcome(&self, outcome: Result<&Reply, &CommandError>) {
         *self.ending.lock() = Some(Ending::of(&self.context, outcome));
+    }
+
+    /// Returns false if the command has at most one event, for its authorisation.
+    pub fn may_record_changes(&self) -> bool {
+        match self.context.command.audit {
+            Audit::None | Audit::Login => false,
+            Audit::DocumentWrites => self.context.operation.is_write,
+            _ => true,
+        }
     }
 
     pub fn write_events(&self) {
