@@ -587,7 +587,7 @@ def open_transaction(root: MongoClient) -> Iterator[None]:
 def blocked_commands(
     server: Server, root: MongoClient, command: Document, count: int, obstacle: AbstractContextManager[None]
 ) -> Iterator[list[Connection]]:
-    """Sends a command that waits for `obstacle` on many connections. Their user has a role that takes 180 KB in each audit event."""
+    """Sends a command that waits for `obstacle` on many connections. Their user has a role that takes 180 KB in an audit event."""
     root.hostile.command("createUser", USER, pwd=PASSWORD, roles=["dbOwner"])
     root.hostile.items.create_indexes([IndexModel(name, name=name) for name in INDEX_NAMES])
     assert spare_connections(root) >= count
