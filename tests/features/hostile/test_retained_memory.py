@@ -205,10 +205,30 @@ def excluding(values: list[str]) -> Document:
 
 @pytest.mark.parametrize("server", [("--requestMemoryGB", "0.5")], indirect=True)
 def test_lasting_shortage_evicts_a_database_within_its_share(server: Server) -> None:
+    def until_evicted(command: Document) -> Round:
+        return lambda _: [] if evictions(server) else [command]
+
+    # A shortage begins below the threshold for refusals, so a slow client is evicted before it is refused.
     with ExitStack() as held, suppress(ConnectionError):
-        assert "memory.limitGB" in first_error(server, held, 5000, lambda _: [excluding(["x" * 200_000])])
-        first_error(server, held, 60, lambda _: [{"quireDefect": "leak"}])
+        first_error(server, held, 5000, until_evicted(excluding(["x" * 200_000])))
+        first_error(server, held, 60, until_evicted({"quireDefect": "leak"}))
     eventually(lambda: evictions(server) and status_mib(server.pid, "RssAnon") < 250, "the cursors are evicted")
+
+
+def test_refusal_within_the_share_names_the_process_limit() -> None:
+    with Server(*LIMIT, *TEST_COMMANDS, "--requestMemoryGB", "0.5") as server, server.client() as client:
+        client.other.items.insert_many({"a": 1} for _ in range(9))
+
+        def leak_then_open_cursor(_: int) -> list[Document]:
+            # No eviction frees a leak, but one can close its connection.
+            with ExitStack() as leaking, suppress(ConnectionError):
+                first_error(server, leaking, 4, lambda _: [{"quireDefect": "leak"}])
+            return [excluding(["x" * 200_000]) | {"$db": "other"}]
+
+        with ExitStack() as held:
+            error = first_error(server, held, 500, leak_then_open_cursor)
+        assert error.startswith("the server is near its memory limit")
+        assert "memory.limitGB" in error
 
 
 def test_eviction_includes_a_waiting_cursor(server: Server) -> None:
