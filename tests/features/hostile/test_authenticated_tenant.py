@@ -711,6 +711,33 @@ def test_audit_events_of_closed_connections_delay_no_other_database(is_queued: b
                 assert server.cpu_seconds() - before < 1
 
 
+@pytest.mark.tier2
+def test_reports_of_commands_that_fail_together_delay_no_other_database() -> None:
+    """Auditing is off. The profiler's filter takes milliseconds, which is too short to move it to the compute pool."""
+    numbers = {"$range": [0, {"$add": [{"$strLenCP": "$ns"}, 1000]}]}
+    costly = {"$expr": {"$lt": [{"$sum": {"$map": {"input": {"$range": [0, 100]}, "in": {"$sum": numbers}}}}, 0]}}
+
+    with ReplicaSet(auth=True).start(2, *LIMIT, "--setParameter", "enableTestCommands=1") as cluster:
+        server = cluster.primary()
+        root = cluster.direct(server)
+        root.bystander.items.insert_one({})
+
+        (secondary,) = cluster.secondaries()
+        obstacle = fail_point(cluster.direct(secondary), "stopReplProducer", "alwaysOn")
+        with blocked_commands(server, root, DROP_INDEXES, 1000, obstacle):
+            root.hostile.command("profile", 0, filter=costly)
+            restrict_cpus(server, 1)
+
+            before = server.cpu_seconds()
+            root.admin.command("replSetStepDown", 600, force=True, secondaryCatchUpPeriodSecs=0)
+            while True:
+                assert root.bystander.items.find_one()
+                assert server.cpu_seconds() - before < 1
+                before = server.cpu_seconds()
+                if not root.admin.command("currentOp", ns="hostile.items")["inprog"]:
+                    break
+
+
 def test_audit_events_list_a_bounded_part_of_the_roles(tenant: Tenant, tmp_path: Path) -> None:
     roles = [f"{number:010000}" for number in range(12)]
     for role in roles:

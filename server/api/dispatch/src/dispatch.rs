@@ -10,7 +10,7 @@ use quire_commands::legacy;
 use quire_compat::{emulated_version, stable_api};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::COLLECTION_SCAN;
-use quire_execution::wait::{Either, race, yield_now};
+use quire_execution::wait::{Either, race};
 use quire_failpoints::{CommandOutcome, FailCommand};
 use quire_privileges::EXTERNAL;
 use quire_protocol::Request;
@@ -24,8 +24,10 @@ use quire_request::lsid::session_key;
 use quire_request::namespaces::reported_namespace;
 use quire_request::operations;
 use quire_request::operations::Operation;
+use quire_request::redaction::abbreviate;
 use quire_request::reply::{FinishedReply, Reply};
 use quire_request::reply_memory::ReplyMemory;
+use quire_request::step_priority::{ordinary_step, step_has_priority};
 use quire_security::access_control::tenant_of;
 use quire_security::access_control::{adopt_session, authorize, impersonate};
 use quire_security::audit::{AuditContext, AuditedCommand};
@@ -38,9 +40,8 @@ use std::pin::pin;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
-/// A failed command with a larger reply does not wait for another step, because thousands of them could fill the
-/// memory. The reply to an interruption is smaller.
-const WAITING_REPLY_BYTES_MAX: usize = 4 << 10;
+/// The slow query log and the profiler show this much of an error message, which can be as large as a result.
+const REPORTED_MESSAGE_BYTES_MAX: usize = 4 << 10;
 
 pub enum Response {
     Answer(FinishedReply),
@@ -141,7 +142,6 @@ async fn respond(
         scripts: OnceLock::new(),
     };
 
-    let has_started = rejection.is_none();
     let outcome = match rejection {
         None => {
             count(server, command.class);
@@ -162,12 +162,10 @@ async fn respond(
     if let Some(audited) = &audited {
         audited.note_outcome(outcome.as_ref());
     }
-    let has_failed = !outcome.as_ref().is_ok_and(|reply| reply.write_concern_error.is_none())
-        || operation.check().is_err();
 
     // An error can be as large as a result, so the finished reply is what counts against the budget.
     let trailer = Trailer::new(&context, command);
-    let mut error = outcome.as_ref().err().cloned();
+    let mut error = outcome.as_ref().err().map(reported_error);
     let mut answer = trailer.end(outcome);
     if let Err(refusal) = reserve_reply(server, operation, &mut answer) {
         // An error would claim that a write has failed. A closed connection leaves its outcome unknown.
@@ -178,19 +176,21 @@ async fn respond(
         error = Some(refusal);
     }
 
-    let took = operation.duration();
-    let reply_bytes = answer.body.as_bytes().len();
+    legacy::record_outcome(server, client, command, answer.body.as_raw());
+    let (took, reply_bytes) = (operation.duration(), answer.body.as_bytes().len());
+    let finished = FinishedCommand { command, took, error: error.as_ref(), reply_bytes };
+    count_finished(&context, &finished);
+
+    // The execution has released what other tenants were waiting for, so the rest deserves no priority.
+    if step_has_priority() {
+        operation.give_up_priority();
+        ordinary_step().await;
+    }
     if let Some(audited) = &audited {
-        let may_wait = has_started && reply_bytes <= WAITING_REPLY_BYTES_MAX;
-        if has_failed && may_wait && audited.may_record_changes() {
-            wait_for_ordinary_turn(operation).await;
-        }
         audited.write_events();
     }
-
-    legacy::record_outcome(server, client, command, answer.body.as_raw());
-    let finished = FinishedCommand { command, took, error: error.as_ref(), reply_bytes };
-    race(client.hang_up_requested(), record_finished(&context, &finished)).await;
+    query_stats::end(&context, &finished);
+    race(profiler::note(&context, &finished), client.hang_up_requested()).await;
     Ok(if operation.hangs_up() { Response::HangUp } else { Response::Answer(answer) })
 }
 
@@ -206,16 +206,9 @@ async fn execute_until_hang_up(run: Handler, context: &Context<'_>) -> Result<Re
     }
 }
 
-/// Ends the step in which a command has failed. That step may have bypassed the queue of the command's tenant, and
-/// thousands of commands can fail together.
-async fn wait_for_ordinary_turn(operation: &Operation) {
-    operation.give_up_priority();
-    yield_now().await;
-
-    // A connection that notices a disconnect polls its command again in the same step.
-    if operation.client.must_hang_up() {
-        yield_now().await;
-    }
+/// Returns a small copy of an error, so that a finished command keeps little more than its reply.
+fn reported_error(error: &CommandError) -> CommandError {
+    CommandError::new(error.code(), abbreviate(error.message(), REPORTED_MESSAGE_BYTES_MAX))
 }
 
 /// Returns whether a request is a write that gets no reply (`w: 0`). A disconnect must not cancel it, because
@@ -410,8 +403,8 @@ fn scan_of(context: &Context<'_>, command: &CommandProperties) -> CollectionScan
     }
 }
 
-/// Records a finished command in the metrics, query statistics, slow query log and profiler.
-async fn record_finished(context: &Context<'_>, finished: &FinishedCommand<'_>) {
+/// Records a finished command in the metrics.
+fn count_finished(context: &Context<'_>, finished: &FinishedCommand<'_>) {
     let FinishedCommand { command, took, error, .. } = *finished;
     let (counters, stats) = (context.server.counters(), &context.operation.stats);
     counters.finished(command, took, error);
@@ -425,6 +418,4 @@ async fn record_finished(context: &Context<'_>, finished: &FinishedCommand<'_>) 
         counters.scanned(scan);
         counters.top.add(&context.operation.namespace, command, took, scan);
     }
-    query_stats::end(context, finished);
-    profiler::note(context, finished).await;
 }

@@ -1,6 +1,6 @@
 //! The types that describe a request: its client, its generic arguments, the properties of its
 //! command, the running operation and its reply. Also the interfaces to the process ([`host`],
-//! [`compute_pool`]) and admission control ([`ingress`]).
+//! [`compute_pool`]) and admission control ([`ingress`], [`step_priority`]).
 
 pub mod adjustable_clock;
 pub mod arguments;
@@ -20,5 +20,6 @@ pub mod query_settings;
 pub mod redaction;
 pub mod reply;
 pub mod reply_memory;
+pub mod step_priority;
 pub mod tls;
 pub mod transaction_info;

@@ -13,6 +13,7 @@ use quire_execution::writes::{self, InsertOptions};
 use quire_execution::{NewCollection, create_collection};
 use quire_request::command::Admission;
 use quire_request::namespaces::namespace;
+use quire_request::step_priority::ordinary_step;
 use quire_telemetry::operation_report::{
     FinishedCommand, FinishedStatement, OperationReport, WorkDone,
 };
@@ -74,6 +75,8 @@ impl StatementTimer {
         else {
             return;
         };
+        ordinary_step().await;
+
         let mut statement = describe();
         if let Some(comment) = context.body().get("comment") {
             let mut document = DocBuilder::new();

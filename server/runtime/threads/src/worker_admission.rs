@@ -29,6 +29,7 @@ use quire_execution::{PauseReason, SliceLength, run_in_slices, thread_cpu_time};
 use quire_memory::unchecked_growth::set_has_worker;
 use quire_memory::{FairPermit, FairSemaphore, PermitDuration, Tenant, VirtualTime};
 use quire_request::client::{Client, HANG_UP_POLL};
+use quire_request::step_priority::run_step;
 use std::cell::Cell;
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -294,10 +295,12 @@ impl WorkerAdmission {
                 None if pause == PauseReason::SharedQueue => Admission::SharedQueue,
                 None => Admission::Uncongested,
             };
+            let has_priority =
+                admission == Admission::SharedQueue || client.has_cancelled_operation();
 
             let mut outcome = Poll::Pending;
             self.measure(client, admission, || {
-                let step = || outcome = task.as_mut().poll(cx);
+                let step = || outcome = run_step(has_priority, || task.as_mut().poll(cx));
                 pause = client.memory.enter(|| run_in_slices(SliceLength::Short, step));
             });
             outcome.map(Ok)
@@ -439,6 +442,7 @@ mod tests {
     use quire_request::command::{Audit, Authorization, CommandProperties, DataUse};
     use quire_request::compute_pool::InlineComputePool;
     use quire_request::operations::{Operation, Operations, Running};
+    use quire_request::step_priority::ordinary_step;
     use std::collections::HashSet;
     use std::panic::{catch_unwind, resume_unwind};
     use std::pin::pin;
@@ -756,6 +760,19 @@ mod tests {
         assert!(finishes_without_turn(async |admission, _| {
             congest(admission, HOSTILE);
             in_shared_queue(yield_now()).await;
+        }));
+    }
+
+    #[test]
+    fn only_a_step_with_priority_waits_for_an_ordinary_one() {
+        assert!(finishes_without_turn(async |admission, _| {
+            congest(admission, HOSTILE);
+            ordinary_step().await;
+        }));
+        assert!(!finishes_without_turn(async |admission, _| {
+            congest(admission, HOSTILE);
+            in_shared_queue(yield_now()).await;
+            ordinary_step().await;
         }));
     }
 

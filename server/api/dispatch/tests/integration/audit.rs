@@ -3,6 +3,7 @@
 use quire_bson::{Binary, BinarySubtype, Bson, Document, doc};
 use quire_in_process::{Rig, lsid, request};
 use quire_request::operations::Stop;
+use quire_request::step_priority::run_step;
 use std::task::{Context, Waker};
 use std::time::Duration;
 
@@ -210,7 +211,7 @@ fn audits_interrupted_changes() {
     );
 }
 
-/// Starts `command`, which must wait for a transaction on `db.c`, and polls it once after each of the interruptions.
+/// Starts `command`, which must wait for a transaction on `db.c`, and polls it with priority after each of the interruptions.
 /// Checks that this writes no events, and returns those that are written when the command is dropped.
 fn events_after(command: &Document, interruptions: &[fn(&Rig)]) -> Vec<(String, Document, i32)> {
     let rig = Rig::audited_primary().with_documents([doc! {"_id": 1}]);
@@ -232,7 +233,7 @@ fn events_after(command: &Document, interruptions: &[fn(&Rig)]) -> Vec<(String, 
 
     for interrupt in interruptions {
         interrupt(&rig);
-        assert!(running.as_mut().poll(&mut cx).is_pending());
+        assert!(run_step(true, || running.as_mut().poll(&mut cx)).is_pending());
         assert!(!rig.client.has_cancelled_operation(), "the next step must have no priority");
     }
     assert_eq!(audited(&rig), []);
@@ -267,17 +268,51 @@ fn interrupted_command_writes_its_events_in_a_later_step() {
     assert_eq!(events_after(&impatient, &[expire]), dropped(279));
 }
 
-#[test]
-fn large_error_is_not_held_for_a_later_step() {
+/// Returns how many events and profiler records a command has written after steps with priority, and after
+/// ordinary ones.
+fn reports_by_priority(command: Document) -> [usize; 2] {
     let rig = Rig::with_audit_log(None).with_documents([doc! {"_id": 1}]);
-    let fails_in_one_step = |name_bytes| {
-        let request = request("db", doc! {"drop": "c", "x".repeat(name_bytes): 1}, &[]);
-        let mut running = Box::pin(quire_dispatch::run(&rig.server, &rig.client, &request));
-        running.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_ready()
-    };
+    rig.ok("db", doc! {"profile": 2});
+    audited(&rig);
 
-    assert!(!fails_in_one_step(10));
-    assert!(fails_in_one_step(10_000));
+    let request = request("db", command, &[]);
+    let mut running = Box::pin(quire_dispatch::run(&rig.server, &rig.client, &request));
+    let mut cx = Context::from_waker(Waker::noop());
+    let reports = || {
+        let count = doc! {"count": "system.profile", "query": {"ns": "db.c"}};
+        audited(&rig).len() + rig.ok("db", count).get_i32("n").unwrap() as usize
+    };
+    let earlier = reports();
+
+    for _ in 0..100 {
+        assert!(run_step(true, || running.as_mut().poll(&mut cx)).is_pending());
+        std::thread::sleep(Duration::from_millis(1));
+    }
+    let with_priority = reports() - earlier;
+
+    while running.as_mut().poll(&mut cx).is_pending() {
+        std::thread::yield_now();
+    }
+    [with_priority, reports() - earlier]
+}
+
+#[test]
+fn step_with_priority_writes_no_events_or_reports() {
+    let update = doc! {"update": "c", "updates": [{"q": {"_id": 2}, "u": {"a": 1}}]};
+    let nested = doc! {"applyOps": [{"op": "c", "ns": "db.$cmd", "o": {"create": "d"}}]};
+    for command in [
+        doc! {"find": "c"},
+        doc! {"find": "c", "x".repeat(100_000): 1},
+        doc! {"create": "d"},
+        doc! {"dropIndexes": "c", "index": "x".repeat(100_000)},
+        update,
+        nested,
+    ] {
+        let name = command.keys().next().unwrap().clone();
+        let [with_priority, in_total] = reports_by_priority(command);
+        assert_eq!(with_priority, 0, "{name}");
+        assert!(in_total > 0, "{name}");
+    }
 }
 
 #[test]

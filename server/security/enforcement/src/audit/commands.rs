@@ -16,7 +16,6 @@ use quire_bson::{
 };
 use quire_documents::{Catalog, Namespace};
 use quire_errors::{Code, CommandError, Result};
-use quire_execution::wait::yield_now;
 use quire_execution::writes::ends_command;
 use quire_execution::{CatalogRecorder, ProposedChanges};
 use quire_protocol::Request;
@@ -30,6 +29,7 @@ use quire_request::namespaces::{namespace, reported_namespace};
 use quire_request::operations::Operation;
 use quire_request::redaction;
 use quire_request::reply::{Reply, attached_write_concern_error};
+use quire_request::step_priority::ordinary_step;
 use std::collections::BTreeSet;
 use std::future::poll_fn;
 use std::pin::pin;
@@ -185,12 +185,8 @@ impl<'a> AuditedCommand<'a> {
         let recorder = &nested.before.catalog_recorder;
         let outcome = poll_fn(|cx| recorder.record(|| execution.as_mut().poll(cx))).await;
 
-        // A failure can bypass admission control, so its events wait for another step. After an interruption, they
-        // are written with those of the outer command.
-        if outcome.is_err() {
-            yield_now().await;
-            self.context.operation.check()?;
-        }
+        // If the outer command is interrupted meanwhile, it writes these events with its own.
+        ordinary_step().await;
         self.write_nested_events(Ending::of(&self.context, outcome.as_ref()));
         outcome
     }
@@ -198,15 +194,6 @@ impl<'a> AuditedCommand<'a> {
     /// Records how the command has ended, for the events that are written later.
     pub fn note_outcome(&self, outcome: Result<&Reply, &CommandError>) {
         *self.ending.lock() = Some(Ending::of(&self.context, outcome));
-    }
-
-    /// Returns false if the command has at most one event, for its authorisation.
-    pub fn may_record_changes(&self) -> bool {
-        match self.context.command.audit {
-            Audit::None | Audit::Login => false,
-            Audit::DocumentWrites => self.context.operation.is_write,
-            _ => true,
-        }
     }
 
     pub fn write_events(&self) {
