@@ -426,6 +426,16 @@ def test_scripts_count_towards_the_limit(server: Server, client: Client) -> None
     assert max(peaks) <= TOLERATED_MIB
 
 
+@pytest.mark.tier2
+def test_scripts_count_while_their_operations_wait_for_a_cpu(server: Server, client: Client) -> None:
+    peaks = []
+    hoarding = script("const held = new Uint8Array(55e6).fill(1); sleep(50000)")
+    with running(client, endless(1000), 60), repeating(lambda: peaks.append(memory_mib(server))):
+        with running(client, hoarding, 24) as codes:
+            eventually(lambda: codes.count(OVERLOADED) >= 20, "most scripts to be cancelled")
+    assert max(peaks) <= TOLERATED_MIB
+
+
 def test_idle_script_worker_counts_with_its_last_allocation(server: Server, client: Client) -> None:
     body = "function (bytes) { (globalThis.kept ??= []).push(new Uint8Array(bytes).fill(1)); return false }"
     keep = {"$function": {"body": body, "args": ["$fullDocument.bytes"], "lang": "js"}}

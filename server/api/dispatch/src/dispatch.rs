@@ -146,6 +146,9 @@ async fn respond(
         None => {
             count(server, command.class);
             query_stats::begin(&context);
+
+            // A script's worker process must end with the execution.
+            let context = Context { scripts: OnceLock::new(), ..context };
             let mut execution = pin!(execute_until_hang_up(*run, &context));
             poll_fn(|cx| {
                 operation.poll(|| {
@@ -184,7 +187,7 @@ async fn respond(
     // The execution has released what other tenants were waiting for, so the rest deserves no priority.
     if step_has_priority() {
         operation.give_up_priority();
-        ordinary_step().await;
+        ordinary_step(client).await;
     }
     if let Some(audited) = &audited {
         audited.write_events();

@@ -4,6 +4,7 @@
 //! operation. That lets it release what other tenants are waiting for. Thousands of such steps can be woken together,
 //! so work that benefits no other tenant, such as audit events and profiler filters, waits for an ordinary step.
 
+use crate::client::Client;
 use quire_execution::wait::yield_now;
 use std::cell::Cell;
 
@@ -31,8 +32,10 @@ pub fn step_has_priority() -> bool {
 }
 
 /// Waits for a step without priority. It stays pending if it is polled again within the same step.
-pub async fn ordinary_step() {
+pub async fn ordinary_step(client: &Client) {
     while step_has_priority() {
+        // A cancellation can mark the client just after its operation has ended. No step would then be ordinary.
+        client.note_cancelled_operation(false);
         yield_now().await;
     }
 }

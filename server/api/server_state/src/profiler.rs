@@ -75,7 +75,7 @@ impl StatementTimer {
         else {
             return;
         };
-        ordinary_step().await;
+        ordinary_step(context.client).await;
 
         let mut statement = describe();
         if let Some(comment) = context.body().get("comment") {
@@ -104,10 +104,13 @@ async fn report_operation(
 ) {
     let server = context.server;
 
-    // A filter can be expensive. It must not use the share of all logins, or run for a suspended tenant.
+    // A filter can be expensive. It must not use the share of all logins, run for a suspended tenant, or delay
+    // the end of a connection, for which a shutdown waits.
     let tenant = context.operation.tenant;
     if interest.has_filter()
-        && (tenant.is_anonymous() || server.operations().suspensions.contains(tenant))
+        && (tenant.is_anonymous()
+            || server.operations().suspensions.contains(tenant)
+            || context.client.must_hang_up())
     {
         return;
     }

@@ -17,7 +17,6 @@ use quire_query::abort::AbortShield;
 use quire_query::interruption::note_blocked;
 use quire_query::scripts::{Check, Script, ScriptEngine, Scripts};
 use quire_tasks::block_until;
-use std::cell::RefCell;
 use std::collections::HashSet;
 use std::fmt;
 use std::io::{self, BufReader, Read, Write};
@@ -102,16 +101,20 @@ struct Session {
 }
 
 struct ActiveWorker {
-    handle: WorkerHandle,
+    handle: Arc<WorkerHandle>,
     functions: HashSet<u32>,
-    memory: RefCell<ChildMemory>,
+    memory: Arc<ChildMemory>,
     _permit: FairPermit,
 }
 
 impl ActiveWorker {
-    /// Charges the worker's resident memory to the operation.
-    fn measure(&self) {
-        self.memory.borrow_mut().set_bytes(self.handle.private_bytes().unwrap_or(HEAP_BYTES_MAX));
+    /// Charges the worker's resident memory to the current operation.
+    fn new(handle: WorkerHandle, budget: &Arc<MemoryBudget>, permit: FairPermit) -> ActiveWorker {
+        let handle = Arc::new(handle);
+        let measured = handle.clone();
+        let resident_bytes = move || measured.private_bytes().unwrap_or(HEAP_BYTES_MAX);
+        let memory = ChildMemory::new(budget, resident_bytes);
+        ActiveWorker { handle, functions: HashSet::new(), memory, _permit: permit }
     }
 }
 
@@ -137,12 +140,7 @@ impl Session {
             handle.socket.set_read_timeout(Some(POLL_INTERVAL))?;
             handle.socket.set_write_timeout(Some(POLL_INTERVAL))?;
 
-            let worker = ActiveWorker {
-                handle,
-                functions: HashSet::new(),
-                memory: ChildMemory::new(&self.memory).into(),
-                _permit: permit,
-            };
+            let worker = ActiveWorker::new(handle, &self.memory, permit);
             let reply = limits.exchange(&worker, FrameKind::Start, HEAP_BYTES_MAX as u32, &[])?;
             Ok((worker, reply))
         };
@@ -266,19 +264,18 @@ impl CallLimits {
         number: u32,
         payload: &[u8],
     ) -> io::Result<ScriptFrame> {
-        let mut socket = LimitedSocket { worker, limits: self };
+        let mut socket = LimitedSocket { socket: &worker.handle.socket, limits: self };
         write_frame(&mut socket, kind, number, payload)?;
         let mut input = BufReader::with_capacity(1024, socket);
         loop {
             let reply = read_frame(&mut input, BYTES_MAX)?;
             match reply.kind {
                 FrameKind::Done | FrameKind::Error => {
-                    // The operation may keep the idle worker for a long time.
-                    worker.measure();
+                    // A short call can end between two periodic measurements.
+                    worker.memory.measure();
                     return Ok(reply);
                 }
                 FrameKind::Print => {
-                    worker.measure();
                     let text = text(&reply.payload);
                     tracing::debug!(target: "QUERY", id = 7_100_060, text, "Script output");
                 }
@@ -290,7 +287,7 @@ impl CallLimits {
 
 /// A socket to a script worker. Every read and write checks for interruption and timeout.
 struct LimitedSocket<'a> {
-    worker: &'a ActiveWorker,
+    socket: &'a UnixStream,
     limits: &'a CallLimits,
 }
 
@@ -301,9 +298,8 @@ impl LimitedSocket<'_> {
     ) -> io::Result<usize> {
         self.limits.enforce()?;
         loop {
-            match transfer(&self.worker.handle.socket) {
+            match transfer(self.socket) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                    self.worker.measure();
                     self.limits.keep_waiting()?;
                 }
                 result => return result,

@@ -579,10 +579,9 @@ mod tests {
         let tenant = Tenant::of_database("a");
         let mut overdraft = budget.overdraw(tenant).unwrap();
 
-        let mut other_memory = ChildMemory::new(&budget);
-        other_memory.set_bytes(400);
+        let _large_child = ChildMemory::new(&budget, || 400);
         assert!(overdraft.try_hold(tenant, 300));
-        other_memory.set_bytes(401);
+        let _small_child = ChildMemory::new(&budget, || 1);
         assert!(!overdraft.try_hold(tenant, 310));
     }
 

@@ -10,6 +10,7 @@
 //! [`FairQuota`], [`FairSemaphore`] and [`VirtualTime`] share memory and other resources between [`Tenant`]s.
 
 mod budget;
+mod child_memory;
 mod consumers;
 mod fair_quota;
 mod fair_semaphore;
@@ -20,10 +21,11 @@ pub mod unchecked_growth;
 mod virtual_time;
 
 pub use budget::{MemoryBudget, MemoryCharge, MemoryExhausted, MemoryShare, MemoryUser, Overdraft};
+pub use child_memory::{ChildMemory, ChildProcesses};
 pub use consumers::{MemoryConsumer, MemoryConsumers};
 pub use fair_quota::{FairQuota, QuotaClaim};
 pub use fair_semaphore::{FairPermit, FairSemaphore, PendingPermit, PermitDuration};
-pub use process::{ChildMemory, MemoryPressure, MemoryProbe, ProcessMemory};
+pub use process::{MemoryPressure, MemoryProbe, ProcessMemory};
 pub use quire_allocator::{
     ExternalMemory, FragmentationScan, MemoryAccount, ScanScope, unattributed,
 };

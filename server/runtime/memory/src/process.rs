@@ -1,10 +1,8 @@
 //! Compares the resident memory of the process and its children with the limit.
 
-use crate::budget::MemoryBudget;
-use quire_allocator::{ExternalMemory, MemoryAccount};
+use crate::child_memory::ChildProcesses;
 use std::fmt;
 use std::hint::black_box;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// The percentages of the limit at which each reaction begins.
@@ -47,7 +45,7 @@ pub struct ProcessMemory {
     limit_bytes: usize,
     probe: Option<Box<dyn MemoryProbe>>,
     resident_bytes: AtomicUsize,
-    child_bytes: AtomicUsize,
+    pub children: ChildProcesses,
     /// The buffers that [`ProcessMemory::try_allocate`] has yet to make resident.
     pending_bytes: AtomicUsize,
 }
@@ -62,7 +60,7 @@ impl ProcessMemory {
             limit_bytes: usize::MAX,
             probe: None,
             resident_bytes: AtomicUsize::new(0),
-            child_bytes: AtomicUsize::new(0),
+            children: ChildProcesses::default(),
             pending_bytes: AtomicUsize::new(0),
         }
     }
@@ -73,11 +71,7 @@ impl ProcessMemory {
 
     /// Returns the memory of the process and its children at the last measurement.
     pub fn used_bytes(&self) -> usize {
-        self.resident_bytes.load(Ordering::Relaxed).saturating_add(self.child_bytes())
-    }
-
-    pub fn child_bytes(&self) -> usize {
-        self.child_bytes.load(Ordering::Relaxed)
+        self.resident_bytes.load(Ordering::Relaxed).saturating_add(self.children.bytes())
     }
 
     pub fn pressure(&self) -> MemoryPressure {
@@ -189,39 +183,9 @@ impl ProcessMemory {
     }
 }
 
-/// The memory of a child process. Until dropped, it counts towards the limit and towards the account
-/// under which it was created.
-#[derive(Debug)]
-pub struct ChildMemory {
-    budget: Arc<MemoryBudget>,
-    charged: ExternalMemory,
-}
-
-impl ChildMemory {
-    pub fn new(budget: &Arc<MemoryBudget>) -> ChildMemory {
-        let account = MemoryAccount::current().unwrap_or_default();
-        ChildMemory { budget: budget.clone(), charged: ExternalMemory::new(account) }
-    }
-
-    pub fn set_bytes(&mut self, bytes: usize) {
-        // The counter wraps, so adding the wrapped difference also subtracts.
-        let difference = bytes.wrapping_sub(self.charged.bytes());
-        self.budget.process.child_bytes.fetch_add(difference, Ordering::Relaxed);
-        self.charged.set_bytes(bytes);
-    }
-}
-
-impl Drop for ChildMemory {
-    fn drop(&mut self) {
-        self.set_bytes(0);
-    }
-}
-
 #[cfg(test)]
 pub(crate) mod tests {
-    use super::{ChildMemory, MemoryPressure, MemoryProbe, ProcessMemory};
-    use crate::{MemoryAccount, MemoryBudget};
-    use std::sync::Arc;
+    use super::{MemoryPressure, MemoryProbe, ProcessMemory};
     use std::sync::atomic::{AtomicUsize, Ordering};
 
     #[derive(Debug)]
@@ -284,20 +248,5 @@ pub(crate) mod tests {
         assert_eq!(settle(400), 350);
         assert_eq!(settle(900), 125);
         assert_eq!(settle(50), 600);
-    }
-
-    #[test]
-    fn child_counts_for_the_process_and_the_operation() {
-        let budget = Arc::new(MemoryBudget::in_process(250, measured(1000, 500, 0)));
-        let account = MemoryAccount::default();
-        let mut child = account.enter(|| ChildMemory::new(&budget));
-
-        child.set_bytes(600);
-        child.set_bytes(420);
-        assert_eq!(budget.process.pressure(), MemoryPressure::Cancel);
-        assert_eq!(account.bytes(), 420);
-
-        drop(child);
-        assert_eq!((budget.process.used_bytes(), account.bytes()), (500, 0));
     }
 }

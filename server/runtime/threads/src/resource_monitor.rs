@@ -21,7 +21,8 @@ use std::time::{Duration, Instant};
 
 const CHECK_EVERY: Duration = Duration::from_millis(100);
 
-/// The interval between memory checks once half of the limit is in use.
+/// The interval between memory checks once half of the limit is in use, and while scripts run. A script can grow
+/// without a checkpoint.
 const NEAR_LIMIT_EVERY: Duration = Duration::from_millis(20);
 
 /// The minimum interval at which the heap's caches are cleared, because refilling them costs CPU time.
@@ -72,6 +73,7 @@ impl MemoryMonitor {
         let budget = &self.server.workspace().memory;
         let process = &budget.process;
 
+        process.children.measure();
         process.measure(|process| process.pressure() >= MemoryPressure::ShrinkCaches);
         let cache_bytes =
             process.next_cache_capacity(self.cache_bytes, self.configured_cache_bytes);
@@ -122,5 +124,5 @@ fn clear_heap_caches(server: &Server) {
 
 fn check_interval(process: &ProcessMemory) -> Duration {
     let is_near_limit = process.used_bytes() > process.limit_bytes() / 2;
-    if is_near_limit { NEAR_LIMIT_EVERY } else { CHECK_EVERY }
+    if is_near_limit || process.children.bytes() > 0 { NEAR_LIMIT_EVERY } else { CHECK_EVERY }
 }

@@ -765,14 +765,23 @@ mod tests {
 
     #[test]
     fn only_a_step_with_priority_waits_for_an_ordinary_one() {
-        assert!(finishes_without_turn(async |admission, _| {
+        assert!(finishes_without_turn(async |admission, client| {
             congest(admission, HOSTILE);
-            ordinary_step().await;
+            ordinary_step(client).await;
         }));
-        assert!(!finishes_without_turn(async |admission, _| {
+        assert!(!finishes_without_turn(async |admission, client| {
             congest(admission, HOSTILE);
             in_shared_queue(yield_now()).await;
-            ordinary_step().await;
+            ordinary_step(client).await;
+        }));
+    }
+
+    #[test]
+    fn ordinary_step_follows_a_late_cancellation() {
+        assert!(finishes_without_turn(async |_, client| {
+            client.note_cancelled_operation(true);
+            yield_now().await;
+            ordinary_step(client).await;
         }));
     }
 

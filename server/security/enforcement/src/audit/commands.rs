@@ -186,7 +186,7 @@ impl<'a> AuditedCommand<'a> {
         let outcome = poll_fn(|cx| recorder.record(|| execution.as_mut().poll(cx))).await;
 
         // If the outer command is interrupted meanwhile, it writes these events with its own.
-        ordinary_step().await;
+        ordinary_step(self.context.client).await;
         self.write_nested_events(Ending::of(&self.context, outcome.as_ref()));
         outcome
     }

@@ -156,7 +156,7 @@ pub(super) fn isolation(b: &mut DocBuilder, context: &Context<'_>) {
         ("memoryLimitBytes", budget.process.limit_bytes() as u64),
         ("memoryBytes", budget.process.used_bytes() as u64),
         ("operationMemoryBytes", budget.consumers.bytes() as u64),
-        ("scriptMemoryBytes", budget.process.child_bytes() as u64),
+        ("scriptMemoryBytes", budget.process.children.bytes() as u64),
         ("operationsCancelled", budget.consumers.cancellations()),
         ("cpuStalls", quire_tasks::cpu_stalls::count()),
     ] {
