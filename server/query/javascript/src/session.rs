@@ -109,11 +109,11 @@ struct ActiveWorker {
 
 impl ActiveWorker {
     /// Charges the worker's resident memory to the current operation.
-    fn new(handle: WorkerHandle, budget: &Arc<MemoryBudget>, permit: FairPermit) -> ActiveWorker {
+    fn new(handle: WorkerHandle, budget: &MemoryBudget, permit: FairPermit) -> ActiveWorker {
         let handle = Arc::new(handle);
         let measured = handle.clone();
         let resident_bytes = move || measured.private_bytes().unwrap_or(HEAP_BYTES_MAX);
-        let memory = ChildMemory::new(budget, resident_bytes);
+        let memory = ChildMemory::new(&budget.process.children, resident_bytes);
         ActiveWorker { handle, functions: HashSet::new(), memory, _permit: permit }
     }
 }

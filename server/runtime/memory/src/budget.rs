@@ -579,9 +579,9 @@ mod tests {
         let tenant = Tenant::of_database("a");
         let mut overdraft = budget.overdraw(tenant).unwrap();
 
-        let _large_child = ChildMemory::new(&budget, || 400);
+        let _large_child = ChildMemory::new(&budget.process.children, || 400);
         assert!(overdraft.try_hold(tenant, 300));
-        let _small_child = ChildMemory::new(&budget, || 1);
+        let _small_child = ChildMemory::new(&budget.process.children, || 1);
         assert!(!overdraft.try_hold(tenant, 310));
     }
 

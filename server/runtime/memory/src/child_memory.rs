@@ -2,7 +2,6 @@
 //!
 //! A child keeps running while its operation's thread waits for a CPU, so it must be measured from outside.
 
-use crate::budget::MemoryBudget;
 use parking_lot::Mutex;
 use quire_allocator::{ExternalMemory, MemoryAccount, unattributed};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -37,25 +36,25 @@ impl ChildProcesses {
 /// The memory of a child process. Until dropped, it counts towards the limit and towards the account
 /// under which it was created.
 pub struct ChildMemory {
-    budget: Arc<MemoryBudget>,
+    processes: Arc<ChildProcesses>,
     charged: Mutex<ExternalMemory>,
     resident_bytes: Box<dyn Fn() -> usize + Send + Sync>,
 }
 
 impl ChildMemory {
     pub fn new(
-        budget: &Arc<MemoryBudget>,
+        processes: &Arc<ChildProcesses>,
         resident_bytes: impl Fn() -> usize + Send + Sync + 'static,
     ) -> Arc<ChildMemory> {
         let account = MemoryAccount::current().unwrap_or_default();
         let child = Arc::new(ChildMemory {
-            budget: budget.clone(),
+            processes: processes.clone(),
             charged: Mutex::new(ExternalMemory::new(account)),
             resident_bytes: Box::new(resident_bytes),
         });
 
         // The allocator must not make this thread wait while it holds a lock that the monitor needs.
-        unattributed(|| budget.process.children.register(&child));
+        unattributed(|| processes.register(&child));
         child.measure();
         child
     }
@@ -69,7 +68,7 @@ impl ChildMemory {
 
         // The counter wraps, so adding the wrapped difference also subtracts.
         let difference = bytes.wrapping_sub(charged.bytes());
-        self.budget.process.children.total_bytes.fetch_add(difference, Ordering::Relaxed);
+        self.processes.total_bytes.fetch_add(difference, Ordering::Relaxed);
         charged.set_bytes(bytes);
     }
 }
@@ -83,26 +82,23 @@ impl Drop for ChildMemory {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::MemoryPressure;
-    use crate::process::tests::measured;
 
     #[test]
     fn child_counts_for_the_process_and_the_operation() {
-        let budget = Arc::new(MemoryBudget::in_process(250, measured(1000, 500, 0)));
+        let processes = Arc::new(ChildProcesses::default());
         let account = MemoryAccount::default();
         let resident = Arc::new(AtomicUsize::new(600));
         let probed = resident.clone();
         let probe = move || probed.load(Ordering::Relaxed);
-        let child = account.enter(|| ChildMemory::new(&budget, probe));
+        let child = account.enter(|| ChildMemory::new(&processes, probe));
         assert_eq!(account.bytes(), 600);
 
         resident.store(420, Ordering::Relaxed);
-        budget.process.children.measure();
-        assert_eq!(budget.process.pressure(), MemoryPressure::Cancel);
-        assert_eq!(account.bytes(), 420);
+        processes.measure();
+        assert_eq!((processes.bytes(), account.bytes()), (420, 420));
 
         drop(child);
-        budget.process.children.measure();
-        assert_eq!((budget.process.used_bytes(), account.bytes()), (500, 0));
+        processes.measure();
+        assert_eq!((processes.bytes(), account.bytes()), (0, 0));
     }
 }

@@ -3,6 +3,7 @@
 use crate::child_memory::ChildProcesses;
 use std::fmt;
 use std::hint::black_box;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// The percentages of the limit at which each reaction begins.
@@ -45,7 +46,7 @@ pub struct ProcessMemory {
     limit_bytes: usize,
     probe: Option<Box<dyn MemoryProbe>>,
     resident_bytes: AtomicUsize,
-    pub children: ChildProcesses,
+    pub children: Arc<ChildProcesses>,
     /// The buffers that [`ProcessMemory::try_allocate`] has yet to make resident.
     pending_bytes: AtomicUsize,
 }
@@ -60,7 +61,7 @@ impl ProcessMemory {
             limit_bytes: usize::MAX,
             probe: None,
             resident_bytes: AtomicUsize::new(0),
-            children: ChildProcesses::default(),
+            children: Arc::default(),
             pending_bytes: AtomicUsize::new(0),
         }
     }
